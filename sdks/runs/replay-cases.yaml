@@ -106,6 +106,17 @@
       - cancel 1; end causes=[] mayBeTimeout=true; finish 1 => abort 1; start 1; close suspension true
     - - outcome question ok; call 1 question ok => deliver 1
 
+- name: a timeout within a function of once leaves its wait open, whether or not it cancels that
+  attempts:
+    - - call 1 once a; call 2 question ok parent=1 lane="a"; finish 2 => start 1; start 2; rest; timer 60000
+      - cancel 2; finish 1 error a error="new" => abort 2; wake; timer 60000
+      - awake; end causes=[1] mayBeTimeout=true; finish 2 => keep 1 true; deliver 1; start 2; drop 1; close suspension true
+    - - call 1 once a; call 2 question ok parent=1 lane="a"; finish 2 => start 1; start 2; rest; timer 60000
+      - finish 1 error a error="new" => wake; timer 60000
+      - awake; end causes=[1] mayBeTimeout=true => keep 1 true; deliver 1; drop 1; rest; close handover 1000
+    - - call 1 once a; call 2 question ok; finish 2 => start 1; start 2; publish
+      - finish 1 error a error="new"; end causes=[1] mayBeTimeout=true => keep 1 true; deliver 1; drop 1; close result
+
 - name: an error beside an awaited question causes a replay, and one after a race a failure
   attempts:
     - - hold 1; call 2 question ok parent=1; finish 2 => start 1; start 2; rest; timer 60000

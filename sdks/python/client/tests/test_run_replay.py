@@ -15,7 +15,7 @@ from agentstate.runs._replay.machine import ReplayMachine
 CASES = yaml.safe_load((ROOT / "sdks/runs/replay-cases.yaml").read_text("utf-8"))
 
 
-def event_of(text):
+def event_of(text, batch):
     """Returns an event and its time."""
     type, *words = text.split(" ")
     fields = {"id": int(words.pop(0))} if words and words[0].isdigit() else {}
@@ -25,7 +25,7 @@ def event_of(text):
     if type == "call":
         kind, name = place.split(" ")
         defaults = {"kind": kind, "name": name, "place": place, "error_place": f"error {name}", "lane": ""}
-        return messages.CallEvent(**defaults | fields), ms
+        return messages.CallEvent(**{"batch": batch, **defaults, **fields}), ms
     if type == "outcome":
         fields["place"] = place
     if type == "finish" and place:
@@ -47,10 +47,10 @@ def test_case(case):
     notes = []
     for lines in case["attempts"]:
         machine = ReplayMachine(notes.copy(), case.get("suspend_after_ms", 60_000))
-        for line in lines:
+        for batch, line in enumerate(lines):
             given = line.split("=>")[0].strip()
             events = [*filter(None, given.split("; ")), "settled"]
-            actions = [action for event in events for action in machine.step(*event_of(event))]
+            actions = [action for event in events for action in machine.step(*event_of(event, batch))]
             notes += [action.note for action in actions if isinstance(action, messages.TakeNote)]
             shown = [action for action in actions if action != "settle" and not isinstance(action, messages.TakeNote)]
             assert f"{given} => {'; '.join(map(text_of, shown))}".strip() == line

@@ -88,6 +88,8 @@ class Driver:
         self._deadline = Alarm(outbox.timers, self._lock, lambda: self.send("deadline"))
         self._settling = Settling(outbox.timers, self._lock, self.send)
         self._must_settle = False
+        self._batch = 0
+        self._is_batch_open = False
         self._racer: Sequence[Scope] = ()
         """The branches of a thread that has got an outcome, and may be about to win its race."""
         self._unreported_work: set[int] = set()
@@ -129,6 +131,9 @@ class Driver:
     def open(self, *events: CallEvent) -> list[Pending]:
         """The caller holds the lock. A call after the close stays pending until the interruption."""
         scopes = self.scopes.current
+        batch = self._current_batch()
+        for event in events:
+            event.batch = batch
         calls = [Pending(event.id, event, scopes) for event in events]
         self.pending.update((call.id, call) for call in calls)
         if any(scope in self._racer for scope in scopes):
@@ -281,6 +286,18 @@ class Driver:
             effect.may_finish_late = False
         error = RunInterrupted(text or f"run {self._claimed.run.id!r} {_REASONS[self.reason or 'ended']}")
         return ignore_if_unretrieved(error, self._outbox.timers.loop)
+
+    def _current_batch(self) -> int:
+        """The calls of one iteration of the event loop share a batch. Each call of a thread has its own."""
+        is_in_loop = self._outbox.timers.loop is not None and threading.get_ident() == self.main_thread
+        if not (is_in_loop and self._is_batch_open):
+            self._batch += 1
+            self._is_batch_open = is_in_loop
+            self._outbox.timers.call_soon(self._close_batch)
+        return self._batch
+
+    def _close_batch(self) -> None:
+        self._is_batch_open = False
 
     def _expect_caller(self) -> None:
         """A handler with one thread is settled at its call. Only a suspension at once could cut off a new thread."""

@@ -4,7 +4,7 @@
 // reports that the result is durable. The action `deliver` returns the result. That waits until the handler has settled
 // after the previous outcome, and in a replay for the events that the call's lane has recorded before it.
 import { type Blocked, Calls } from './calls.js';
-import type { Call, Moment } from './lane.js';
+import type { Call, Moment, Setback } from './lane.js';
 import type { CallEvent, Closing, EndEvent, Note, ReplayAction, ReplayEvent } from './messages.js';
 
 /** A replay is stuck if a recorded event takes this much longer than it did. */
@@ -31,9 +31,11 @@ export class ReplayMachine {
   private closing: Closing | undefined;
   private result: EndEvent | undefined;
   private hasRefusedCall = false;
-  /** The calls whose cancellation was no reaction to an outcome. */
-  private readonly timedOut = new Set<Call>();
-  /** One of them that had an outcome in an earlier attempt. The handler must not continue from that. */
+  /** The cancellations that were no reaction to an outcome. */
+  private readonly timedOut: Setback[] = [];
+  /** The open waits for which a function of `once` may have timed out. */
+  private readonly cutOff: Call[] = [];
+  /** A call has timed out that had an outcome in an earlier attempt. The handler must not continue from that. */
   private overtaken: Closing | undefined;
 
   constructor(
@@ -64,9 +66,7 @@ export class ReplayMachine {
       case 'hold':
         return this.onHold(event);
       case 'finish':
-        // The code after a block continues without a `deliver`.
-        if (!this.calls.open.has(event.id)) this.unsettle('other');
-        return this.calls.finish(event.id, event.outcome, event.causes ?? []);
+        return this.onFinish(event);
       case 'outcome':
         if (this.calls.addOutcome(event)) this.clearTimer();
         // The server has woken the run, even if no call waits for this outcome.
@@ -121,6 +121,15 @@ export class ReplayMachine {
     else this.unstartedHolds.add(id);
   }
 
+  private onFinish({ id, outcome, causes = [] }: ReplayEvent & { readonly type: 'finish' }): void {
+    const { calls } = this;
+    // The code after a block continues without a `deliver`.
+    if (!calls.open.has(id)) this.unsettle('other');
+    for (const call of outcome?.error ? calls.open.values() : [])
+      if (calls.work.ancestorsOf(call.id).includes(id) && this.mayHaveTimedOut(call)) this.cutOff.push(call);
+    calls.finish(id, outcome, causes);
+  }
+
   /** A refused call stays pending until the attempt is closed. */
   private admits(parent: number | undefined): boolean {
     return !this.closing || this.calls.work.isRunning(parent);
@@ -130,14 +139,15 @@ export class ReplayMachine {
     const call = this.calls.open.get(id);
     this.unstartedHolds.delete(id);
     if (!call) return;
-    if (this.reactsTo !== 'outcome') {
-      const recorded = this.calls.lane(call.lane).recording.of(call.key)?.end?.note;
-      this.timedOut.add(call);
-      if (recorded?.type === 'outcome') this.overtaken = stuck({ call, note: recorded });
-    }
+    const lane = this.calls.lane(call.lane);
+    const isTimeout = this.reactsTo !== 'outcome';
+    const recorded = lane.recording.of(call.key)?.end?.note;
+    if (isTimeout && recorded?.type === 'outcome') this.overtaken = stuck({ call, note: recorded });
     this.unsettle('other');
     this.unpublished.add(call.kind);
     this.calls.cancel(call, this.now);
+    const setback = lane.setbacks.get(id);
+    if (isTimeout && setback) this.timedOut.push(setback);
   }
 
   private onTimer(): void {
@@ -169,12 +179,19 @@ export class ReplayMachine {
   /** A timeout around a wait is no failure. Programs of 0.3 have such timeouts, which never fired. */
   private afterTimeout(causes: readonly number[]): Closing | undefined {
     const { calls } = this;
-    if (causes.length > 0) return undefined;
-    const cancelled = calls.setbacks
-      .filter(({ call, isFollowed }) => !isFollowed && this.timedOut.has(call))
+    const current = new Set(calls.setbacks);
+    const isInCause = (call: Call): boolean =>
+      calls.work.ancestorsOf(call.id).some((id) => causes.includes(id));
+    // A function of `once` that has failed has revoked the setbacks inside it.
+    const cancelled = this.timedOut
+      .filter((setback) => !setback.isFollowed && (current.has(setback) || isInCause(setback.call)))
       .map(({ call }) => call);
     const reopened = cancelled.filter(isWait);
-    const wasWaiting = [...calls.open.values()].some((call) => this.mayHaveTimedOut(call));
+    // The error of a function can be such a timeout only if the function has a wait inside.
+    const aroundWaits = [...reopened, ...this.cutOff].flatMap(({ id }) => calls.work.ancestorsOf(id));
+    if (!causes.every((id) => aroundWaits.includes(id))) return undefined;
+    const wasWaiting =
+      causes.length > 0 || [...calls.open.values()].some((call) => this.mayHaveTimedOut(call));
     if (reopened.length === 0 && !wasWaiting) return undefined;
     for (const call of reopened) calls.start(call);
     // Otherwise, the error may come from a parallel branch, which needs another attempt before the wait is over.
@@ -183,7 +200,7 @@ export class ReplayMachine {
     return { as: 'handover', delayMs: TIMEOUT_REPLAY_MS };
   }
 
-  /** Whether the error that has just ended the handler may be that of a timer which raced this open call. */
+  /** Whether the error that has just ended the handler or a function may be that of a timer which raced this open call. */
   private mayHaveTimedOut(call: Call): boolean {
     if (!isWait(call) || this.calls.mayHaveLostRace(call) || this.reactsTo === 'outcome') return false;
     // Otherwise, the error has just ended a block. Only a block around the wait can have timed out for it.

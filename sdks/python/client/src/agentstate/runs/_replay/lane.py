@@ -77,11 +77,11 @@ class Lane:
 
         oldest = next(iter(self._open.values()), None)
         required = self._requirement_of(call)
-        is_parallel = oldest is not None and oldest.at.tick < now.tick
+        is_parallel = oldest is not None and oldest.batch < call.batch
         was_required = recorded.call is not None and "required" in recorded.call.note
         is_unrecorded = not was_required if required else is_parallel and not recorded.call
         if is_unrecorded and not self._is_held_back(call):
-            self._note_open_calls(now.tick)
+            self._note_open_calls(call.batch)
             self._note("call", call, now.ms, required)
         self._follow_setbacks(call)
         self._open[call.key] = call
@@ -187,9 +187,9 @@ class Lane:
         self._note_open_calls(math.inf)
         self._note(type, call, now.ms)
 
-    def _note_open_calls(self, before_tick: float) -> None:
+    def _note_open_calls(self, before_batch: float) -> None:
         for call in [*self._unnoted]:
-            if call.at.tick >= before_tick:
+            if call.batch >= before_batch:
                 return
             if not self._is_held_back(call):
                 del self._unnoted[call]

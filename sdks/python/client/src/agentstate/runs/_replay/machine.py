@@ -65,8 +65,10 @@ class ReplayMachine:
         self._has_refused_call = False
         self._timed_out: list[Setback] = []
         """The cancellations that were no reaction to an outcome."""
+        self._cut_off: list[Call] = []
+        """The open waits for which a function of ``once`` may have timed out."""
         self._overtaken: Close | None = None
-        """One of them that had an outcome in an earlier attempt. The handler must not continue from that."""
+        """A call has timed out that had an outcome in an earlier attempt. The handler must not continue from that."""
         for note in notes:
             self._calls.lane(note["lane"]).recording.add(note)
 
@@ -102,10 +104,7 @@ class ReplayMachine:
             case Hold():
                 self._on_hold(event)
             case Finish():
-                # The code after a block continues without a ``Deliver``.
-                if event.id not in self._calls.open:
-                    self._unsettle("other")
-                self._calls.finish(event.id, event.outcome, event.causes)
+                self._on_finish(event)
             case Outcome():
                 if self._calls.add_outcome(event):
                     self._clear_timer()
@@ -155,6 +154,16 @@ class ReplayMachine:
         else:
             self._unstarted_holds[event.id] = None
 
+    def _on_finish(self, event: Finish) -> None:
+        calls = self._calls
+        # The code after a block continues without a ``Deliver``.
+        if event.id not in calls.open:
+            self._unsettle("other")
+        if event.outcome and event.outcome.error:
+            inside = [call for call in calls.waits if event.id in calls.work.ancestors_of(call.id)]
+            self._cut_off += filter(self._may_have_timed_out, inside)
+        calls.finish(event.id, event.outcome, event.causes)
+
     def _admits(self, parent: int | None) -> bool:
         """A refused call stays pending until the attempt is closed."""
         return not self._closing or self._calls.work.is_running(parent)
@@ -203,18 +212,20 @@ class ReplayMachine:
     def _after_timeout(self, causes: Sequence[int]) -> Close | None:
         """A timeout around a wait is no failure. Programs of 0.3 have such timeouts, which never fired."""
         calls = self._calls
-        # A function of ``once`` that has failed has revoked the setbacks inside it.
         current = {*calls.setbacks}
-        cancelled = [
-            setback.call
-            for setback in self._timed_out
-            if not setback.is_followed
-            and (setback in current or {*causes} & {*calls.work.ancestors_of(setback.call.id)})
-        ]
+
+        def is_in_cause(call: Call) -> bool:
+            return any(id in causes for id in calls.work.ancestors_of(call.id))
+
+        # A function of ``once`` that has failed has revoked the setbacks inside it.
+        unfollowed = [setback for setback in self._timed_out if not setback.is_followed]
+        cancelled = [setback.call for setback in unfollowed if setback in current or is_in_cause(setback.call)]
         reopened = [call for call in cancelled if call.is_wait]
-        if not {*causes} <= {id for call in reopened for id in calls.work.ancestors_of(call.id)}:
+        # The error of a function can be such a timeout only if the function has a wait inside.
+        around_waits = {id for call in (*reopened, *self._cut_off) for id in calls.work.ancestors_of(call.id)}
+        if not around_waits.issuperset(causes):
             return None
-        was_waiting = any(map(self._may_have_timed_out, calls.waits))
+        was_waiting = bool(causes) or any(map(self._may_have_timed_out, calls.waits))
         if not reopened and not was_waiting:
             return None
         for call in reopened:
@@ -226,7 +237,7 @@ class ReplayMachine:
         return Close("handover", delay_ms=_TIMEOUT_REPLAY_MS)
 
     def _may_have_timed_out(self, wait: Call) -> bool:
-        """Whether the error that has just ended the handler may be that of a timer which raced this open wait."""
+        """Whether the error that has just ended the handler or a function may be a timeout of this open wait."""
         if self._calls.may_have_lost_race(wait) or self._reacts_to == "outcome":
             return False
         # Otherwise, the error has just ended a block. Only a block around the wait can have timed out for it.

@@ -42,6 +42,8 @@ class CallEvent:
     error_place: str | None = None
     """The place of this call's own error, which has priority."""
     lane: str
+    batch: int = 0
+    """Grows whenever a timer of the handler can have fired since the previous call. Within it, no call overtakes."""
     rule: Rule | None = None
     """A replay repeats all calls of a ``tool``. In a ``resumed`` lane, a framework can skip any call."""
     parent: int | None = None
