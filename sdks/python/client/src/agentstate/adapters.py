@@ -15,6 +15,10 @@ from ._concurrency.runtimes import result_of
 from ._concurrency.threads import THREADS, Threads
 from ._concurrency.waiters import AsyncWaiter, Waiter
 from ._concurrency.write_order import Turn, WriteOrder
+from ._frameworks.default_executor import exempt_waiting_threads
+from ._frameworks.sections import Section, SectionTimeoutError
+from ._frameworks.turn_saver import TurnSaver
+from ._frameworks.wrappers import wrap_in_sections
 from ._input.unicode import well_formed_json
 from ._retries.attempts import is_transient
 from ._vectors import VectorEncoder
@@ -25,7 +29,21 @@ from .models import Deletion, Filter
 from .options import Fence
 from .runs.context import current_run
 
-__all__ = ["AsyncWaiter", "PerProcess", "Threads", "Turn", "VectorEncoder", "Waiter", "WriteOrder", "Writer"]
+__all__ = [
+    "AsyncWaiter",
+    "PerProcess",
+    "Section",
+    "SectionTimeoutError",
+    "Threads",
+    "Turn",
+    "TurnSaver",
+    "VectorEncoder",
+    "Waiter",
+    "WriteOrder",
+    "Writer",
+    "exempt_waiting_threads",
+    "wrap_in_sections",
+]
 
 Result = TypeVar("Result")
 # No network or gateway holds a request for this long.
