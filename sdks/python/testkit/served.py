@@ -48,7 +48,11 @@ class Outcome:
 class World:
     """One conversation, with one disturbance in the middle of the step or after the request with the number ``at``."""
 
-    def __init__(self, client: AsyncClient, disturbance: Disturbance = "none", at: int = 0) -> None:
+    def __init__(
+        self, client: AsyncClient, disturbance: Disturbance = "none", at: int = 0, *, stay: float = DEADLINE_SECONDS
+    ) -> None:
+        """``stay`` is the ``suspend_after_seconds`` of its workers."""
+        self._stay = stay
         self.client, self.namespace, self.outcome = client, str(uuid.uuid4()), Outcome()
         self.runs = client.runs(self.namespace)
         self.disturbance, self.at = disturbance, at
@@ -88,8 +92,8 @@ class World:
     async def after(self, tool: str) -> None:
         """Returns when a parallel tool has finished, and its result had two commits to be stored."""
         await _until(lambda: any(step[0] == tool for step in self.outcome.steps))
-        for _ in range(2 if current_run() else 0):
-            await current_run().once(str(uuid.uuid4()), lambda key: None)
+        for at in range(2 if current_run() else 0):
+            await current_run().once(f"after/{tool}/{at}", lambda key: None)
 
     async def call(self, subject: Subject) -> Outcome:
         for message in MESSAGES:
@@ -101,7 +105,7 @@ class World:
         return self.outcome
 
     async def serve(self, subject: Subject, messages: list[Any] = MESSAGES, *, answers: bool = True) -> Outcome:
-        """Without ``answers``, it stops each run that waits."""
+        """Without ``answers``, it stops each run that waits. It skips the question "ignored"."""
         self._subject, self._is_cut = subject, False
         relay = await asyncio.start_server(self._forward, "127.0.0.1", 0)
         self._start(f"http://127.0.0.1:{relay.sockets[0].getsockname()[1]}")
@@ -125,11 +129,15 @@ class World:
         events = []
         async for event in self.runs.events(id):
             events.append(event)
-            if event.type == "waiting" and answers:
+            if event.type != "waiting" or event.data["id"] == "ignored":
+                continue
+            # Parallel tools finish first.
+            await self.runs.wait(id)
+            if answers:
                 await self.runs.answer(id, event.data["id"], self.answer(event.data["data"]))
-            elif event.type == "waiting":
+            else:
                 await self.runs.stop(id)
-        run = await self.runs.get(id)
+        run = self.last_run = await self.runs.get(id)
         self.outcome.text += "".join(event.data for event in valid_output(events))
         reason = run.error.rpartition("RunFailed: ")[2].partition(":")[0] if run.status == "failed" else run.status
         self.outcome.results.append(run.output if run.status == "done" else reason)
@@ -148,6 +156,7 @@ class World:
             return handler(run)
 
         options = {"ttl_seconds": DEADLINE_SECONDS, "drain_seconds": DEADLINE_SECONDS, "retry_delay": 0}
+        options["suspend_after_seconds"] = self._stay
         self._workers.append((asyncio.create_task(client.runs(self.namespace).serve(handle, **options)), client))
 
     async def _kill(self) -> None:

@@ -3,6 +3,7 @@
 Method: call and serve the same agents with a scripted model, and disturb their workers.
 """
 
+import asyncio
 import json
 from dataclasses import dataclass
 
@@ -15,6 +16,7 @@ from agentstate_openai_agents import AgentStateSession, run_agent
 from openai.types import responses
 from pydantic_core import to_jsonable_python
 from served import World, compare
+from waiting_tools import IN_BOTH_MODES, QUESTION, WaitingTools
 
 agents.set_tracing_disabled(True)
 CALL_TYPES = ("function_call", "function_call_output")
@@ -234,19 +236,6 @@ async def test_thread_continues_after_a_stop_during_an_approval(client):
     assert "look done" in json.dumps(served.steps[-1])
 
 
-async def test_stop_while_a_tool_waits_keeps_the_turn(client):
-    world = World(client)
-
-    async def before(_):
-        await world.after("look")
-        await current_run().ask("sure", {})
-
-    agent = shop(world, ["Both.", LOOK, ("pay", {})], tools=[tool(world, "pay", before=before)])
-    served = await world.serve(Served(world, agent), answers=False)
-    assert served.results == ["stopped", "Hello again."]
-    assert all(f'"{text}"' in json.dumps(served.steps[-1]) for text in ("first", "Both.", "look done"))
-
-
 async def test_stop_keeps_the_text_so_far(client):
     world = World(client, "stop", 1)
     served = await world.serve(Served(world, shop(world, DONE)), ["first"])
@@ -258,21 +247,6 @@ async def test_bad_input_fails_only_its_run(client):
     served = await world.serve(Served(world, shop(world)), [7, [{"role": "robot", "content": "?"}], "next"])
     assert served.results[0].startswith("the input is not a message")
     assert served.results[1:] == ["the provider rejected the request", "Hello again."]
-
-
-@pytest.mark.parametrize("wait", ["ask", "sleep"])
-async def test_tool_waits_without_repeating_finished_work(client, wait):
-    world = World(client)
-
-    async def before(_):
-        await world.after("look")
-        await (current_run().ask("sure", {"arguments": {}}) if wait == "ask" else current_run().sleep("nap", 0.01))
-
-    agent = shop(world, ["Both.", LOOK, ("pay", {})], DONE, tools=[tool(world, "pay", before=before)])
-    served = await world.serve(Served(world, agent), ["first"])
-    assert [step[0] for step in served.steps] == ["model", "look", "pay", "model"]
-    assert (served.text, served.results) == ("Both.All done.", DONE)
-    assert all(json.dumps(served.state).count(f'"{text}"') == 1 for text in ("first", "Both.", "look done"))
 
 
 @pytest.mark.parametrize(("error", "attempts"), [(OSError("down"), 5), (RunFailed("no"), 1)])
@@ -296,3 +270,39 @@ async def test_history_and_results_can_exceed_a_request(client):
     served = await world.serve(Served(world, agent), ["first"])
     assert [step[0] for step in served.steps] == ["model", "read", "model", "refund", "model"]
     assert served.state[3]["output"] == large
+
+
+class TestWaitingTools(WaitingTools):
+    def calling(self, world, *tools, timeout=None):
+        turn = ["Both.", *((one.__name__, {}) for one in tools)]
+        return Served(world, shop(world, turn, DONE, tools=[function_tool(one, timeout=timeout) for one in {*tools}]))
+
+    def delegating(self, world, tool):
+        clerk = self.calling(world, tool).agent.clone(name="clerk").as_tool("clerk", "Orders.")
+        return Served(world, shop(world, ["Asking.", ("clerk", {"input": "first"})], DONE, tools=[clerk]))
+
+
+@IN_BOTH_MODES
+async def test_a_parallel_guardrail_that_waits_still_decides(client, stay):
+    world = World(client, stay=stay)
+
+    @agents.input_guardrail
+    async def refuse(context, agent, input):
+        return GuardrailFunctionOutput(None, await current_run().ask("refuse", QUESTION))
+
+    served = await world.serve(Served(world, shop(world, ["One.", LOOK], DONE, input_guardrails=[refuse])), ["first"])
+    assert served.results == ["InputGuardrailTripwireTriggered"]
+
+
+@pytest.mark.parametrize(
+    "options", [{}, {"timeout_behavior": "raise_exception"}, {"timeout_error_function": lambda _, error: repr(error)}]
+)
+async def test_a_tool_times_out_as_in_a_called_agent(client, options):
+    def build(world):
+        hang = tool(world, "hang", before=lambda _: asyncio.Future(), timeout=0.01, **options)
+        return Served(world, shop(world, ["One.", ("hang", {})], DONE, tools=[hang]))
+
+    called, served = World(client), World(client)
+    await called.call(build(called))
+    await served.serve(build(served), ["first"])
+    assert served.outcome.steps == called.outcome.steps[:-1]

@@ -19,11 +19,13 @@ from typing import Any, NoReturn
 import agents
 from agents.tool_context import ToolContext
 from agentstate import AsyncRunContext, RunInterrupted
+from agentstate.adapters import Section, TurnSaver
 from openai.types.responses import Response, ResponseCompletedEvent, ResponseFunctionToolCall
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
 from ._held_session import HeldSession
+from ._internals import NAME_OF_CALL
 from ._progress import Progress
 from ._session import AgentStateSession
 
@@ -48,7 +50,11 @@ class Attempt(agents.RunHooks[Any]):
     ) -> None:
         self.is_in_model_call = False
         self._run, self._agent, self._context, self._options = run, agent, context, dict(options)
-        self._session, self._progress = HeldSession(session), Progress(run)
+        self._turn_saver = TurnSaver(self._save_waiting)
+        self._session = HeldSession(session, self._turn_saver.lock)
+        self._progress = Progress(run)
+        self._provisional_results = 0
+        """The number of finished tools among the session's provisional items."""
         self._hooks = self._options.pop("hooks", None) or agents.RunHooks()
         for name in ("on_agent_start", "on_agent_end", "on_handoff", "on_tool_start"):
             setattr(self, name, getattr(self._hooks, name))
@@ -71,13 +77,13 @@ class Attempt(agents.RunHooks[Any]):
 
     async def finish(self) -> Any:
         """Returns the final output."""
+        NAME_OF_CALL.set(lambda call_id: f"{self._step}/{call_id}")
         await self._progress.load()
         stored = self._progress.fields
         await self._run.resume(self._run.output[: stored.get("events", 0)])
         await self._append()
-        if provisional := stored.get("provisional"):
-            await self._session.stored._add_once(provisional["id"], provisional["items"])
-            await self._session.stored._remove_once(f"{provisional['id']}/undo", provisional["items"])
+        self._session.provisional = stored.get("provisional")
+        await self._session.withdraw()
         if stored.get("context") is not None:
             with suppress(Exception):
                 self._context = TypeAdapter(type(self._context)).validate_python(deepcopy(stored["context"]))
@@ -118,32 +124,32 @@ class Attempt(agents.RunHooks[Any]):
             self._responses.put_nowait(event.response)
 
     async def _decide(self, state: agents.RunState[Any]) -> None:
-        waits = []
-        for index, item in enumerate(state.get_interruptions()):
+        items = {f"approve-{self._step}-{index}": item for index, item in enumerate(state.get_interruptions())}
+        questions = {}
+        for id, item in items.items():
             arguments: Any = item.arguments or to_jsonable_python(item.raw_item, exclude_none=True)
             with suppress(TypeError, ValueError):
                 arguments = json.loads(arguments)
-            data = {"tool": item.name, "arguments": arguments}
-            try:
-                answer = await self._run.ask(f"approve-{self._step}-{index}", data)
-            except RunInterrupted as wait:
-                waits.append(wait)
-                continue
+            questions[id] = {"tool": item.name, "arguments": arguments}
+        answers = await self._run.ask_many(questions, suspend=True) if questions else {}
+        for id, item in items.items():
+            answer = answers[id]
             if answer is True:
                 state.approve(item)
             else:
                 state.reject(item, rejection_message=answer if isinstance(answer, str) else None)
-        if waits:
-            raise waits[0]
 
     def _skip_finished(self, context: agents.RunContextWrapper[Any], agent: agents.Agent[Any]) -> None:
-        """A rejection is the SDK's only way to give a call its result without running the tool."""
+        """A rejection is the SDK's only public way to give a call its result without running the tool."""
         for result in self._results:
             item = agents.ToolApprovalItem(agent, ResponseFunctionToolCall(**result["call"]))
             context.reject_tool(item, rejection_message=result["output"])
 
     async def on_llm_start(self, *arguments: Any, **named: Any) -> None:
         if self._has_advanced:
+            # An input guardrail may still wait, and a replay from the checkpoint would skip it.
+            if self._step == 0 and (section := Section.current()):
+                await section.until_worked(0)
             await self._checkpoint(state=self._state())
         self._raise_if_ending()
         await self._hooks.on_llm_start(*arguments, **named)
@@ -170,6 +176,7 @@ class Attempt(agents.RunHooks[Any]):
                 # With its id, the provider would require the reasoning before the call.
                 finished = {"call": call.model_dump(exclude={"id"}, exclude_none=True), "output": output}
                 await self._progress.save({f"result/{call.call_id}": finished, "context": _json_of(self._context)})
+                self._turn_saver.save_if_waiting()
         await self._hooks.on_tool_end(context, agent, tool, result)
 
     def _raise_if_ending(self) -> None:
@@ -181,9 +188,10 @@ class Attempt(agents.RunHooks[Any]):
 
     async def _checkpoint(self, **fields: Any) -> None:
         fields |= {"step": self._step + 1, "items": self._session.held, "events": len(self._run.output)}
-        await self._progress.save({**fields, "context": _json_of(self._context)}, replace=True)
-        self._session.held, self._has_advanced = [], False
-        await self._append()
+        async with self._session.settled():
+            await self._progress.save({**fields, "context": _json_of(self._context)}, replace=True)
+            self._session.held, self._has_advanced = [], False
+            await self._append()
 
     async def _append(self) -> None:
         items = self._progress.fields.get("items", [])
@@ -198,23 +206,30 @@ class Attempt(agents.RunHooks[Any]):
 
     async def save_held(self) -> None:
         """Appends the items that the SDK has saved since the last checkpoint."""
-        await self._session.stored._add_once(f"{self._run.key}/{self._step + 1}", self._session.held)
+        async with self._session.settled() as stored:
+            await stored._add_once(f"{self._run.key}/{self._step + 1}", self._session.held)
 
     async def save_stopped(self) -> None:
         """Appends the unfinished step, so that the model sees it in the next run."""
         # The stop may have interrupted a checkpoint.
         if self._session.held == self._progress.fields.get("items"):
             self._session.held = []
-        await self._append()
-        self._session.held = await self._unsaved_items()
+        async with self._session.settled():
+            await self._append()
+            self._session.held = await self._unsaved_items()
         await self.save_held()
 
-    async def save_waiting(self) -> None:
-        """Appends the unfinished step until the next attempt, because a waiting run is stopped without its handler."""
-        if "response" in self._progress.fields or self._results:
-            id, items = str(uuid.uuid4()), await self._unsaved_items()
-            await self._progress.save({"provisional": {"id": id, "items": items}})
-            await self._session.stored._add_once(id, items)
+    async def _save_waiting(self) -> None:
+        """Appends the unfinished step until the agent continues."""
+        is_saved = self._session.provisional and self._provisional_results == len(self._results)
+        if is_saved or not ("response" in self._progress.fields or self._results):
+            return
+        await self._session.withdraw()
+        self._provisional_results = len(self._results)
+        id, items = str(uuid.uuid4()), await self._unsaved_items()
+        await self._progress.save({"provisional": {"id": id, "items": items}})
+        self._session.provisional = self._progress.fields["provisional"]
+        await self._session.stored._add_once(id, items)
 
     async def _unsaved_items(self) -> list[Any]:
         """Returns the held items, the text so far and the finished tools."""
@@ -222,7 +237,7 @@ class Attempt(agents.RunHooks[Any]):
         text = "".join(event.data for event in self._run.output if event.step == f"model-{self._step}")
         if text and not any(item.get("role") == "assistant" for item in items):
             items.append({"role": "assistant", "content": text})
-        known: list[Any] = await self._session.get_items() if self._results else []
+        known: list[Any] = [*await self._session.stored.get_items(), *items] if self._results else []
         for result in self._results:
             output = {"type": "function_call_output", "call_id": result["call"]["call_id"], "output": result["output"]}
             types = [item.get("type") for item in known if item.get("call_id") == output["call_id"]]

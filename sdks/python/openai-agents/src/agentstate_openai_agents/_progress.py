@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from contextlib import suppress
+from contextvars import copy_context
 from typing import Any
 
 from agentstate import AsyncRunContext
@@ -19,6 +20,7 @@ class Progress:
         self._run = run
         self._parts = 0
         self._lock = asyncio.Lock()
+        self._context = copy_context()
 
     async def load(self) -> None:
         # Otherwise, ``once`` would void the output of the stored steps.
@@ -46,8 +48,12 @@ class Progress:
 
     async def save(self, fields: dict[str, Any], *, replace: bool = False) -> None:
         """Adds fields, or replaces all. The output so far is committed before them."""
+        # These calls of `once` must not belong to a tool, whose replay would have to repeat them.
+        saving = self._context.run(
+            asyncio.create_task, self._save(json.loads(json.dumps(fields, default=str)), replace)
+        )
         # The SDK cancels the hooks of tools if another tool fails.
-        await asyncio.shield(self._save(json.loads(json.dumps(fields, default=str)), replace))
+        await asyncio.shield(saving)
 
     async def _save(self, fields: dict[str, Any], replace: bool) -> None:
         async with self._lock:

@@ -9,6 +9,7 @@ from typing import Any
 
 import agents
 from agentstate import AsyncClient, AsyncRunContext, RunFailed, RunInterrupted
+from agentstate.adapters import Section, exempt_waiting_threads
 
 from ._attempt import Attempt
 from ._session import AgentStateSession
@@ -37,15 +38,14 @@ def run_agent(
         value = context(run) if inspect.isroutine(context) else context
         value = await value if inspect.isawaitable(value) else value
         session = AgentStateSession(client, run.thread, namespace=run.namespace, ttl_minutes=ttl_minutes)
-        attempt = Attempt(run, agent, session, value, options)
-        with run.hold():
+        exempt_waiting_threads()
+        with Section.of_attempt():
+            attempt = Attempt(run, agent, session, value, options)
             try:
                 return await attempt.finish()
-            except (asyncio.CancelledError, RunInterrupted) as error:
+            except (asyncio.CancelledError, RunInterrupted):
                 if run.is_stopped:
                     await attempt.save_stopped()
-                elif isinstance(error, RunInterrupted):
-                    await attempt.save_waiting()
                 raise
             except agents.AgentsException as error:
                 if not attempt.is_final(error):

@@ -7,12 +7,12 @@ import uuid
 from collections.abc import Awaitable, Callable, Generator, Iterable
 from typing import Any
 
-from agents import SessionABC, SessionSettings, TResponseInputItem, UserError
-from agents.memory import session as sdk_session
+from agents import SessionSettings, TResponseInputItem, UserError
 from agentstate import AsyncClient, Client, Erasure
 from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, backfill_logs, json_text, segment
 
 from ._compaction import read_suffix
+from ._internals import add_session_methods, take_history_window
 from ._summary import messages_of, status_of
 
 
@@ -81,7 +81,7 @@ class AgentStateSession:
         """Returns all items, or the latest ``limit``, oldest first."""
         if limit is None and self.session_settings is not None:
             limit = self.session_settings.limit
-        if window := self._take_history_window():
+        if window := take_history_window(self):
             window.limit = limit
         if limit is not None and limit <= 0:
             return []
@@ -92,17 +92,8 @@ class AgentStateSession:
         items = [item for text in texts for item in json.loads(text)]
         return items if limit is None else items[-limit:]
 
-    # Behind a wrapper, the runner learns the limit only this way. It then drops tool results whose calls are cut off.
-    _windowed_get_items = get_items
-    _take_history_window = getattr(SessionABC, "_take_history_window", lambda _: None)
-
-    async def _get_compaction_snapshot(self, limit: int, *, prune_prefix: object = None) -> object:
-        """Returns the latest items, for the SDK's compaction. The expired ones that ``prune_prefix`` selects stay."""
-        # The fields of this class differ between versions. Without a snapshot, the SDK uses the public methods.
-        snapshot_class = getattr(sdk_session, "_CompactionSnapshot", None)
-        # A subclass may transform items on their way, which the snapshot would bypass.
-        if snapshot_class is None or type(self) is not AgentStateSession:
-            return None
+    async def _read_snapshot(self, limit: int) -> object:
+        """Returns the latest items, for the SDK's compaction."""
 
         async def read(log: SessionLog) -> object:
             items, keep, rest = await read_suffix(log, limit)
@@ -111,7 +102,7 @@ class AgentStateSession:
             async def replace_suffix(start: int, output: list[TResponseInputItem]) -> bool:
                 return await self._transact(lambda log: self._replace(log, version, json.loads(text)[start:], output))
 
-            return snapshot_class(items=items, complete=not keep and not rest, replace_suffix=replace_suffix)
+            return {"items": items, "complete": not keep and not rest, "replace_suffix": replace_suffix}
 
         return await self._transact(read)
 
@@ -211,3 +202,6 @@ class AgentStateSession:
     async def _transact(self, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False) -> Result:
         async with self._order.lock(self._prefix):
             return await self._logs.transact(self._prefix, work, load=load)
+
+
+add_session_methods(AgentStateSession, AgentStateSession._read_snapshot)
