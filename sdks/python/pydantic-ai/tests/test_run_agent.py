@@ -3,7 +3,6 @@
 Method: call and serve the same agents with a scripted model, and disturb their workers.
 """
 
-import asyncio
 import json
 from dataclasses import dataclass
 
@@ -18,6 +17,7 @@ from pydantic_ai.exceptions import ModelRequestRejectedError
 from pydantic_ai.models.function import DeltaToolCall, FunctionModel
 from pydantic_core import to_jsonable_python
 from served import World, compare
+from waiting_tools import WaitingTools
 
 
 @pytest.fixture
@@ -211,25 +211,17 @@ async def test_thread_continues_after_a_stop_during_an_approval(client, output_t
     assert "look done" in json.dumps(served.steps[-1])
 
 
-@pytest.mark.parametrize("end", ["stopped", "no"])
-async def test_finished_tool_stays_if_another_waits_or_fails(client, end):
+async def test_finished_tool_stays_if_another_fails(client):
     world = World(client)
 
     async def before(_):
-        if end == "no":
-            await world.after("slow")
-            raise RunFailed("no: out of stock")
-        await current_run().ask("sure", {})
+        await world.after("look")
+        raise RunFailed("no: out of stock")
 
-    async def outlast(_):
-        while end == "stopped" and not current_run().is_ending:  # noqa: ASYNC110
-            await asyncio.sleep(0)
-
-    tools = [tool(world, "pay", before=before), tool(world, "slow", before=outlast)]
-    subject = Served(world, ["Both.", ("pay", {}), ("slow", {})], tools=tools)
-    served = await world.serve(subject, ["first", "next"], answers=False)
-    assert served.results == [end, "Hello again."]
-    assert "slow done" in json.dumps(served.steps[-1])
+    subject = Served(world, ["Both.", ("pay", {}), LOOK], tools=[tool(world, "pay", before=before)])
+    served = await world.serve(subject, ["first", "next"])
+    assert served.results == ["no", "Hello again."]
+    assert "look done" in json.dumps(served.steps[-1])
 
 
 @pytest.mark.parametrize(
@@ -282,26 +274,6 @@ async def test_usage_limit_holds_across_a_kill(client):
     assert ([step[0] for step in served.steps], served.results) == (["model", "look"] * 2, ["UsageLimitExceeded"])
 
 
-@pytest.mark.parametrize("wait", ["ask", "sleep"])
-async def test_tool_waits_without_repeating_a_running_one(client, wait):
-    world, started = World(client), []
-
-    async def pause(_):
-        await (current_run().ask("sure", {"arguments": {}}) if wait == "ask" else current_run().sleep("nap", 0.01))
-
-    async def outlast(_):
-        started.append(1)
-        # A sleep can also end within the attempt.
-        while len(world.outcome.steps) == 1 and not current_run().is_ending:  # noqa: ASYNC110
-            await asyncio.sleep(0)
-        await current_run().once("effect", lambda key: None)
-
-    tools = [tool(world, "slow", before=outlast), tool(world, "pay", before=pause)]
-    served = await world.serve(Served(world, ["Both.", ("slow", {}), ("pay", {})], DONE, tools=tools), ["first"])
-    assert sorted(step[0] for step in served.steps) == ["model", "model", "pay", "slow"]
-    assert (served.text, served.results, started) == ("Both.All done.", DONE, [1])
-
-
 async def test_result_can_exceed_a_request(client):
     world = World(client, "kill", 3)
     served = await world.serve(
@@ -315,3 +287,24 @@ async def test_scope_protects_a_conversation(client):
     subject = Served(world, DONE, options={"scope": lambda run: run.input})
     served = await world.serve(subject)
     assert served.results[1].startswith("the conversation is not in the scope 'second'") and len(served.steps) == 1
+
+
+class TestWaitingTools(WaitingTools):
+    def calling(self, world, *tools, timeout=None):
+        turn = ["Both.", *((one.__name__, {}) for one in tools)]
+        return Served(world, turn, DONE, tools={*tools}, tool_timeout=timeout)
+
+    def delegating(self, world, tool):
+        async def clerk():
+            return (await self.calling(world, tool).agent.run("first", event_stream_handler=ignore)).output
+
+        return self.calling(world, clerk)
+
+
+async def test_the_timeout_of_the_agent_only_suspends_a_wait(client):
+    world = World(client)
+    pay = tool(world, "pay", before=lambda _: current_run().sleep("nap", 2.5))
+    served = await world.serve(
+        Served(world, ["One.", ("pay", {})], DONE, tools=[pay], options={"timeout": 2}), ["first"]
+    )
+    assert (served.results, world.last_run.attempts) == (DONE, 1)

@@ -12,6 +12,7 @@ from typing import Any, get_args
 
 import pydantic_ai as ai
 from agentstate import AsyncRunContext, RunFailed, RunInterrupted
+from agentstate.adapters import TurnSaver
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.capabilities import Hooks
 from pydantic_ai.conversation import Conversation
@@ -22,6 +23,7 @@ from pydantic_core import to_jsonable_python
 
 from ._store import AgentStateConversationStore
 from ._tools import StoredTools
+from ._waits import CallSections
 
 
 class Attempt:
@@ -30,6 +32,11 @@ class Attempt:
         self._conversation = Conversation(conversation_id=run.thread)
         self._run_id = ""
         self._step = 0
+        self._turn_saver = TurnSaver(self._save_waiting)
+        self._finished: dict[str, tuple[ai.ToolReturnPart, Any]] = {}
+        """The result and the further content of each tool call since the last save."""
+        self._provisional_calls = 0
+        """The number of those that a provisional message has."""
 
     @property
     def _own(self) -> list[ai.ModelMessage]:
@@ -39,21 +46,23 @@ class Attempt:
     async def finish(self, agent: AbstractAgent[Any, Any], prompt: Any, options: dict[str, Any]) -> Any:
         """Returns the output."""
         await self._load()
-        conversation, self._step = self._conversation, len(self._own)
+        self._step = len(self._own)
         kept = [one for one in self._run.output if one.step and one.step.isdigit() and int(one.step) < self._step]
         await self._run.resume(kept, lambda: str(self._step))
         if not self._own:
-            _close_open_calls(conversation)
+            _close_open_calls(self._conversation)
         elif stored := await self._run.once(_output_name(self._own[-1]), lambda _: None):
             return stored["output"]
         hooks = Hooks[Any](
-            prepare_model_request=self._before_model, before_node_run=self._before_node, event=self._emit
+            prepare_model_request=self._before_model, before_node_run=self._before_node, event=self._on_event
         )
         if not _includes_deferred(options.get("output_type") or agent.output_type):
             hooks.on.deferred_tool_calls(lambda _, *, requests: self._ask(requests))
         tools = StoredTools(self._run, lambda: self._step)
-        options = {**options, "capabilities": [*options.get("capabilities", ()), hooks, tools]}
+        sections = CallSections(self._on_result)
+        options = {**options, "capabilities": [*options.get("capabilities", ()), hooks, tools, sections]}
         while True:
+            conversation = self._conversation
             requests, self._run_id = conversation.deferred_tool_requests, f"{self._run.key}/{uuid.uuid4().hex}"
             start = replace(conversation, messages=[*conversation.messages], usage=copy(conversation.usage))
             try:
@@ -65,7 +74,7 @@ class Attempt:
                         run_id=self._run_id,
                         **options,
                     )
-            except (Exception, RunInterrupted):
+            except Exception:
                 if history:
                     await self._save_finished_tools(history[-1])
                 raise
@@ -99,40 +108,64 @@ class Attempt:
         return node
 
     async def _ask(self, requests: ai.DeferredToolRequests) -> ai.DeferredToolResults:
-        results, waits = ai.DeferredToolResults(), []
+        calls: dict[str, str] = {}
+        questions: dict[str, Any] = {}
         for index, call in enumerate([*requests.approvals, *requests.calls]):
-            id, is_approval = call.tool_call_id, index < len(requests.approvals)
-            name = f"{'approve' if is_approval else 'result'}-{len(self._own)}-{index}"
-            data = {"tool": call.tool_name, "arguments": requests.validated_args.get(id, call.args_as_dict())}
+            name = f"{'approve' if index < len(requests.approvals) else 'result'}-{len(self._own)}-{index}"
+            id = calls[name] = call.tool_call_id
+            arguments = requests.validated_args.get(id, call.args_as_dict())
+            questions[name] = {"tool": call.tool_name, "arguments": arguments}
             if id in requests.metadata:
-                data["metadata"] = to_jsonable_python(requests.metadata[id])
-            try:
-                value = await self._run.ask(name, data)
-            except RunInterrupted as wait:
-                waits.append(wait)
-                continue
-            if is_approval:
+                questions[name]["metadata"] = to_jsonable_python(requests.metadata[id])
+        results = ai.DeferredToolResults()
+        for name, value in (await self._run.ask_many(questions, suspend=True)).items():
+            id = calls[name]
+            if name.startswith("approve"):
                 results.approvals[id] = ai.ToolDenied(value) if isinstance(value, str) else value is True
             else:
                 results.calls[id] = value
             if (answer := self._run.answer_of(name)) and answer.by:
                 results.answered_by[id] = answer.by
-        if waits:
-            raise waits[0]
         return results
 
     async def save_stopped(self, cancelled: RunCancelled) -> None:
         """Saves the text so far and the finished tools, so that the model sees them in the next run."""
         # The stop may have cancelled a save.
-        await self._load()
+        async with self._turn_saver.lock:
+            await self._load()
         await self._save(self._unsaved(cancelled.all_messages()), cancelled.usage)
 
     async def _save_finished_tools(self, last: ai.ModelMessage) -> None:
-        """The run may end without another attempt, as when it is stopped while it waits."""
+        """After an error, the run may end without another attempt."""
         if last.kind == "request" and last.state == "interrupted" and last.parts and self._unsaved([last]):
-            # Lists show a conversation that ends with an interrupted message as failed.
-            self._conversation.messages.append(replace(last, run_id=f"provisional/{self._run.key}", state="complete"))
-            await self._store.save(self._conversation, scope=self._scope)
+            async with self._turn_saver.lock:
+                await self._save_provisional(last.parts)
+
+    def _on_result(self, part: ai.ToolReturnPart, content: Any) -> None:
+        response = next((one for one in reversed(self._own) if one.kind == "response"), None)
+        # A tool can call other tools, whose results don't go to the model.
+        if response and any(call.tool_call_id == part.tool_call_id for call in response.tool_calls):
+            self._finished[part.tool_call_id] = (part, content)
+            self._turn_saver.save_if_waiting()
+
+    async def _save_waiting(self) -> None:
+        if len(self._finished) > self._provisional_calls:
+            self._provisional_calls = len(self._finished)
+            results = [part for part, _ in self._finished.values()]
+            contents = [ai.UserPromptPart(content) for _, content in self._finished.values() if content]
+            await self._save_provisional([*results, *contents])
+
+    async def _save_provisional(self, parts: Sequence[ai.ModelRequestPart]) -> None:
+        """Saves the results of an unfinished step, for the next run of the thread."""
+        self._drop_provisional()
+        self._conversation.messages.append(ai.ModelRequest(parts, run_id=f"provisional/{self._run.key}"))
+        await self._store.save(self._conversation, scope=self._scope)
+
+    def _drop_provisional(self) -> None:
+        """The next save moves the message to a branch."""
+        messages = self._conversation.messages
+        if messages and messages[-1].run_id == f"provisional/{self._run.key}":
+            self._conversation = replace(self._conversation, messages=messages[:-1], new_message_index=None)
 
     async def abandon(self) -> None:
         """Moves the messages of this run to a branch."""
@@ -147,10 +180,8 @@ class Attempt:
         stored = await self._store.load(self._run.thread, scope=self._scope)
         if stored is None and self._scope is not None and await self._store.read_record(self._run.thread):
             raise RunFailed(f"the conversation is not in the scope {self._scope!r}; use another thread")
-        if stored and stored.messages and stored.messages[-1].run_id == f"provisional/{self._run.key}":
-            # The next save moves this message to a branch.
-            stored = replace(stored, messages=stored.messages[:-1], new_message_index=None)
         self._conversation = stored or Conversation(conversation_id=self._run.thread)
+        self._drop_provisional()
 
     def _unsaved(self, messages: Sequence[ai.ModelMessage]) -> list[ai.ModelMessage]:
         """Positions can't identify messages, because a capability may trim or rewrite the history."""
@@ -164,22 +195,28 @@ class Attempt:
         self, messages: list[ai.ModelMessage], usage: ai.RunUsage, requests: ai.DeferredToolRequests | None = None
     ) -> None:
         await self._run.flush()
-        self._conversation.messages += messages
-        self._conversation.usage, self._conversation.deferred_tool_requests = copy(usage), requests
-        await self._store.save(self._conversation, scope=self._scope)
+        async with self._turn_saver.lock:
+            self._drop_provisional()
+            self._finished.clear()
+            self._provisional_calls = 0
+            self._conversation.messages += messages
+            self._conversation.usage, self._conversation.deferred_tool_requests = copy(usage), requests
+            await self._store.save(self._conversation, scope=self._scope)
         self._run.progressed()
 
     def _raise_if_ending(self) -> None:
         if self._run.is_ending:
             raise RunInterrupted("the next attempt continues after the stored step")
 
-    async def _emit(self, _: ai.RunContext[Any], event: ai.AgentStreamEvent) -> None:
+    async def _on_event(self, _: ai.RunContext[Any], event: ai.AgentStreamEvent) -> None:
         match event:
             case (
                 ai.PartStartEvent(part=ai.TextPart(content=text))
                 | ai.PartDeltaEvent(delta=ai.TextPartDelta(content_delta=text))
             ) if text:
                 await self._run.emit(text, wait=False)
+            case ai.FunctionToolResultEvent(part=ai.ToolReturnPart() as part, content=content):
+                self._on_result(part, content)
 
 
 def _identity(message: ai.ModelMessage) -> tuple[Any, ...]:

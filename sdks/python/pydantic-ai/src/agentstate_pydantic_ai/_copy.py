@@ -2,6 +2,7 @@
 
 from pydantic_ai.conversation_store import ConversationEntry, ConversationRecord, ConversationStore
 
+from ._internals import history_of
 from ._store import AgentStateConversationStore
 
 
@@ -25,7 +26,7 @@ async def copy_conversations(source: ConversationStore, target: ConversationStor
 async def _histories(store: ConversationStore, record: ConversationRecord) -> list[list[ConversationEntry]]:
     histories = []
     for last in [*record.branches, record.head_id]:
-        if (history := await store._history_of(record, up_to=last)) is None:
+        if (history := await history_of(store, record, last)) is None:
             raise ValueError(f"conversation {record.conversation_id!r} has changed; stop its writers, and copy again")
         histories.append(history)
     return histories

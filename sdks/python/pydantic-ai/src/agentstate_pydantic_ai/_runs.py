@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from agentstate import AsyncRunContext, RunFailed, RunInterrupted
+from agentstate.adapters import Section
 from pydantic import TypeAdapter, ValidationError
 from pydantic_ai import UserContent
 from pydantic_ai.agent import AbstractAgent
@@ -14,6 +15,7 @@ from pydantic_ai.exceptions import ModelAuthenticationError, ModelNotFoundError,
 
 from ._attempt import Attempt
 from ._store import AgentStateConversationStore
+from ._waits import thread_exemption
 
 _PROMPT: TypeAdapter[str | list[UserContent]] = TypeAdapter(str | list[UserContent])
 
@@ -41,9 +43,10 @@ def run_agent(
             prompt = _PROMPT.validate_python(run.input)
         except ValidationError as error:
             raise RunFailed("the input is not a prompt; send a string or a list of user content") from error
-        attempt = Attempt(run, store, await _value(scope, run))
+        own_scope = await _value(scope, run)
         arguments = {**options, "deps": await _value(deps, run)}
-        with run.hold():
+        with Section.of_attempt(thread_exemption()):
+            attempt = Attempt(run, store, own_scope)
             try:
                 return await attempt.finish(agent, prompt, arguments)
             except (asyncio.CancelledError, RunInterrupted) as error:

@@ -17,6 +17,7 @@ from pydantic_ai.conversation_store import (
 )
 from pydantic_ai.exceptions import UserError
 
+from ._internals import override_reads
 from ._items import Item, chain, entries_of, items_of, messages_of, place_record, read_items, read_record, status_of
 
 _FRAMEWORK = "pydantic-ai"
@@ -127,9 +128,7 @@ class AgentStateConversationStore(ConversationStore):
         """Reads all conversations, unless the entry is the newest of one. ``load_entries`` reads only one."""
         return [] if head_id is None else entries_of(chain(await self._items_around(head_id), head_id, limit))
 
-    # The public primitives get only the id of an entry. These two methods of the base class have its conversation.
-
-    async def _read(
+    async def _read_conversation(
         self, conversation_id: str, *, limit: int | None = None, scope: str | None = None
     ) -> tuple[ConversationRecord, list[ConversationEntry]] | None:
         if limit is not None and limit < 0:
@@ -143,7 +142,7 @@ class AgentStateConversationStore(ConversationStore):
 
         return await self._transact(conversation_id, read, load=limit is None)
 
-    async def _history_of(
+    async def _read_branch(
         self, record: ConversationRecord, *, limit: int | None = None, up_to: str | None = None
     ) -> list[ConversationEntry] | None:
         async def read(log: SessionLog) -> list[ConversationEntry] | None:
@@ -233,3 +232,10 @@ def _heads(tags: dict[str, str]) -> Query:
 
 def _prefix(head: StoredObject) -> str:
     return head.id.removesuffix("head")
+
+
+override_reads(
+    AgentStateConversationStore,
+    AgentStateConversationStore._read_conversation,
+    AgentStateConversationStore._read_branch,
+)

@@ -1,11 +1,11 @@
 """Stores the result of each tool, because the conversation gets them only when all parallel tools have finished."""
 
-import asyncio
 import uuid
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from agentstate import AsyncRunContext, RunInterrupted
+from agentstate import AsyncRunContext, RunTask
+from agentstate.adapters import Section
 from pydantic import TypeAdapter
 from pydantic_ai import RunContext, ToolCallPart, ToolDefinition, ToolReturn, exceptions
 from pydantic_ai.capabilities import AbstractCapability
@@ -29,7 +29,6 @@ _SIGNALS = (
 class StoredTools(AbstractCapability[Any]):
     def __init__(self, run: AsyncRunContext, step: Callable[[], int]) -> None:
         self._run, self._step = run, step
-        self._running: set[asyncio.Future[None]] = set()
 
     async def wrap_tool_execute(
         self,
@@ -40,44 +39,34 @@ class StoredTools(AbstractCapability[Any]):
         args: dict[str, Any],
         handler: Callable[[dict[str, Any]], Awaitable[Any]],
     ) -> Any:
+        name = f"run_agent/{self._step()}/{'approved/' if ctx.tool_call_approved else ''}{call.tool_call_id}"
         outcome: dict[str, Any] = {}
+
+        async def call_tool() -> Any:
+            with Section(RunTask(name, is_tool=True)):
+                return await handler(args)
 
         async def execute(_: str) -> Any:
             try:
-                outcome["result"] = await handler(args)
+                outcome["result"] = await call_tool()
             except _SIGNALS as signal:
                 outcome["signal"] = signal
                 return _stored_error(signal)
             return await self._stored(outcome["result"])
 
-        name = f"run_agent/{self._step()}/{'approved/' if ctx.tool_call_approved else ''}{call.tool_call_id}"
-        stored = await self._with_siblings(self._run.once(name, execute))
+        stored = await self._run.once(name, execute)
         if "signal" in outcome:
             raise outcome["signal"]
         if "result" in outcome:
             return outcome["result"]
         if stored is None:
-            return await self._with_siblings(handler(args))
+            return await call_tool()
         if "error" in stored:
             raise (exceptions.ModelRetry if stored["is_retry"] else exceptions.ToolFailed)(stored["error"])
         ctx.usage.tool_calls += 1
         parts = [await self._run.once(name, lambda _: "") for name in stored["parts"]]
         returned = _RETURN.validate_json("".join([stored["json"], *parts]))
         return returned if stored["is_wrapped"] else returned.return_value
-
-    async def _with_siblings(self, tool: Awaitable[Any]) -> Any:
-        """A tool that waits lets the others finish first. The framework would cancel them."""
-        self._running.add(ended := asyncio.get_running_loop().create_future())
-        try:
-            try:
-                return await tool
-            finally:
-                self._running.remove(ended)
-                ended.set_result(None)
-        except RunInterrupted:
-            if self._running:
-                await asyncio.wait(self._running)
-            raise
 
     async def _stored(self, result: Any) -> dict[str, Any] | None:
         """Returns ``None`` for a result without JSON. That must not fail an agent that works when called."""
