@@ -12,6 +12,7 @@ from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple
 from ._changes import Change, Changes, Rebuild
 from ._checkpoints import Checkpoints, RecentCheckpoints, part_ids, scope_of
 from ._connection import Connection
+from ._copy_internals import has_task_paths
 from ._copy_sql import Row, Sql, is_a
 from ._ids import Scope, thread_prefix
 from ._readable_fields import updated
@@ -92,7 +93,7 @@ class _SqlThreads(Threads):
         if self._paths is None:
             self._paths = {}
             table = "checkpoint_writes" if self._sql.is_postgres else "writes"
-            path = "task_path" if getattr(self.saver, "_has_task_path", self._sql.is_postgres) else "''"
+            path = "task_path" if has_task_paths(self.saver, self._sql.is_postgres) else "''"
             for id, task_id, task_path in self._select(f"checkpoint_id, task_id, {path}", table, scope):
                 self._paths.setdefault(id, {})[task_id] = task_path
         return self._paths.get(checkpoint_id, {})

@@ -9,6 +9,8 @@ from contextlib import suppress
 from inspect import iscoroutine, iscoroutinefunction
 from typing import Any
 
+from ._copy_internals import cursor_of
+
 Row = tuple[Any, ...]
 
 
@@ -55,7 +57,7 @@ class Sql:
         if iscoroutinefunction(owner.setup):
             return list(_wait(owner, self._run_async(statement, values)))
         if self.is_postgres:
-            with owner._cursor() as cursor:
+            with cursor_of(owner) as cursor:
                 cursor.execute(statement, values)
                 return [tuple(row.values()) for row in cursor.fetchall()] if statement.startswith("SELECT") else []
         with owner.lock, owner.conn:
@@ -64,7 +66,7 @@ class Sql:
     async def _run_async(self, statement: str, values: Sequence[object]) -> list[Row]:
         owner = self._owner
         if self.is_postgres:
-            async with owner._cursor() as cursor:
+            async with cursor_of(owner) as cursor:
                 await cursor.execute(statement, values)
                 rows = await cursor.fetchall() if statement.startswith("SELECT") else []
                 return [tuple(row.values()) for row in rows]

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from agentstate.adapters import VectorEncoder
 from langgraph.store.base import BaseStore, Item, PutOp, get_text_at_path
 
+from ._copy_internals import indexed_paths_of, items_of, vectors_of
 from ._copy_report import CopyError
 from ._copy_sql import Sql, is_a
 from ._items import ITEM, Draft, item_id
@@ -60,7 +61,7 @@ class Records:
     def _named(self, record: Record) -> dict[str, list[float]]:
         """Names vectors as the store does, so that a later put replaces them."""
         names = []
-        for path, tokens in self.index["__tokenized_fields"]:
+        for path, tokens in indexed_paths_of(self.store):
             texts = len(get_text_at_path(record.item.value, tokens))
             names += [f"{path}.{at}" if texts > 1 else path for at in range(texts)]
         return dict(zip(chain(names, (f"copied.{at}" for at in count())), record.vectors or (), strict=False))
@@ -72,18 +73,18 @@ class Records:
 
 class _MemoryRecords(Records):
     def read(self) -> Iterator[Record]:
-        for namespace, items in list(self.store._data.items()):
+        for namespace, items in list(items_of(self.store).items()):
             for key, item in list(items.items()):
-                vectors = self.store._vectors.get(namespace, {}).get(key, {}).values()
+                vectors = vectors_of(self.store).get(namespace, {}).get(key, {}).values()
                 yield Record(item, self._or_none([list(map(float, one)) for one in vectors]))
 
     def write(self, record: Record) -> None:
         item = record.item
         self._put(record, embeds=record.vectors is None, minutes=None)
-        stored = self.store._data[item.namespace][item.key]
+        stored = items_of(self.store)[item.namespace][item.key]
         stored.created_at, stored.updated_at = utc(item.created_at), utc(item.updated_at)
         if self.index and record.vectors is not None:
-            self.store._vectors[item.namespace][item.key] = self._named(record)
+            vectors_of(self.store)[item.namespace][item.key] = self._named(record)
 
 
 class _SqlRecords(Records):
@@ -179,7 +180,7 @@ class _AgentStateRecords(Records):
             draft.body[name] = utc(getattr(item, name)).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         if record.expires_at and record.ttl_minutes:
             draft.body["ttl_seconds"] = max(1, round(record.ttl_minutes * 60))
-        encoded = self._connection.run(self.store._vectors.encode(vectors))
+        encoded = self._connection.run(vectors_of(self.store).encode(vectors))
         self._connection.run(self.store._items.put(draft, encoded, record.minutes_left))
 
 
