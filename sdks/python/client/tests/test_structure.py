@@ -41,6 +41,11 @@ def test_neither_files_nor_folders_import_each_other_in_a_circle() -> None:
 
 
 @pytest.mark.parametrize("adapter", ADAPTERS, ids=lambda folder: folder.name)
+def test_the_files_of_an_adapter_import_each_other_in_no_circle(adapter: Path) -> None:
+    TopologicalSorter({file: set(imports_of(file)) for file in adapter.rglob("*.py")}).prepare()
+
+
+@pytest.mark.parametrize("adapter", ADAPTERS, ids=lambda folder: folder.name)
 def test_an_adapter_uses_no_private_name_of_the_client(adapter: Path) -> None:
     def defined(files: Iterable[Path]) -> set[str]:
         nodes = [node for file in files for node in nodes_of(file)]

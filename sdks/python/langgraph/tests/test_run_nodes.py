@@ -1,20 +1,17 @@
-"""Goal: a node of a served graph gets its context, can wait, and reaches readers with its output once."""
+"""Goal: a node of a served graph gets its context, and reaches readers with its output once."""
 
 import dataclasses
 import enum
 
 import agentstate
 import pytest
-from agentstate_langgraph import AgentStateSaver, run_graph
+from agentstate_langgraph import AgentStateSaver
 from langchain_core.language_models.fake_chat_models import FakeListChatModel
-from langchain_core.messages import AIMessage
-from langchain_core.tools import tool
 from langgraph.config import get_config, get_stream_writer
 from langgraph.graph import START, MessagesState, StateGraph
-from langgraph.prebuilt import ToolNode
 from langgraph.runtime import get_runtime
 from langgraph.types import RetryPolicy, interrupt
-from serving import HELLO, THREAD, WITH_CLIENTS, chain, fails_once, finish, says, serving, text_of, until, working
+from serving import HELLO, THREAD, WITH_CLIENTS, chain, fails_once, finish, says, serving, text_of, until
 
 pytestmark = WITH_CLIENTS
 AT_ONCE = RetryPolicy(0.001, jitter=False, retry_on=lambda _: True)
@@ -98,47 +95,3 @@ async def test_an_answer_counts_with_a_warning_if_its_interrupt_returns_with_ano
         run = await finish(runs)
     assert (run.output, len(run.answers)) == ("paid True", 2)
     assert "the value of an answered interrupt has changed" in caplog.text
-
-
-def unanswered(run):
-    try:
-        return run.ask("approve", timeout_seconds=0.05)
-    except agentstate.QuestionTimeoutError:
-        return "late"
-
-
-WAITS = {
-    "True": lambda run: run.ask("approve", 40),
-    "late": unanswered,
-    "awake": lambda run: run.sleep("nap", 0.05) or "awake",
-    "child": lambda run: run.call("help", "child", agent="echo"),
-}
-
-
-@pytest.mark.parametrize("expected", WAITS)
-async def test_a_tool_waits_without_an_error_and_parallel_nodes_finish(either, ns, expected):
-    calls = []
-
-    @tool(description="Waits.")
-    def wait():
-        calls.append("tool")
-        return str(WAITS[expected](agentstate.current_run()))
-
-    def sibling(state):
-        calls.append("sibling")
-        until(lambda: agentstate.current_run().is_ending)
-
-    builder = chain(lambda _: {"messages": [AIMessage("", tool_calls=[{"name": "wait", "id": "1", "args": {}}])]})
-    tools = ToolNode([wait], handle_tool_errors=True)
-    builder.add_node("tools", tools, retry_policy=AT_ONCE, error_handler=lambda _: calls.append("handler"))
-    builder.add_node(sibling).add_edge("node0", "tools").add_edge("node0", "sibling")
-    async with (
-        working(either, ns, run_graph(builder.compile(AgentStateSaver(either, ns)))) as (runs, _),
-        working(either, ns, lambda run: run.input, agent="echo"),
-    ):
-        run = await runs.send("t", HELLO)
-        async for event in runs.events(run.id):
-            if event.type == "waiting" and expected == "True":
-                await runs.answer(run.id, "approve", True)
-        run = await runs.get(run.id)
-    assert (run.output, run.attempts, sorted(calls)) == (expected, 1, ["sibling", "tool", "tool"])

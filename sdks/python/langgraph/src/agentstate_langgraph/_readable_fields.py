@@ -5,6 +5,8 @@ import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
+from langgraph.checkpoint.serde.types import TASKS
+
 from ._json import is_well_formed, well_formed
 
 _PREVIEW_CHARACTERS = 200
@@ -47,7 +49,7 @@ def has_next_nodes(values: Mapping[str, Any]) -> bool:
     return any(
         name == "__start__"
         or name.startswith("branch:to:")
-        or (name == "__pregel_tasks" and bool(value))
+        or (name == TASKS and bool(value))
         or (name.startswith("join:") and isinstance(value, set) and len(value) > name.count("+"))
         for name, value in values.items()
     )

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from agentstate import AsyncClient, Client, Erasure, Fence
 from langchain_core.runnables import RunnableConfig
@@ -37,6 +37,7 @@ from ._filters import contains
 from ._ids import Scope, segment, thread_prefix
 from ._maintenance import copy_thread, delete_checkpoints, keep_last
 from ._messages import dumps, is_standard, loads
+from ._observer import Observer
 from ._opening import Done, Openable
 from ._ownership import Ownership, claim
 from ._ranks import rank_of
@@ -55,9 +56,6 @@ from ._thread_list import Scalar, ThreadMatch, ThreadStatus, ThreadSummary, list
 from ._thread_objects import CONFLICTS, ThreadObjects
 from ._values import Serialized
 from ._versions import next_version, storable
-
-if TYPE_CHECKING:
-    from ._serving.steps import Steps
 
 
 class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
@@ -91,7 +89,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         self._checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
         self._backfill = Backfill(self._checkpoints, self._describe)
         self._written = WrittenMessages()
-        self._observer: Steps | None = None
+        self._observer: Observer | None = None
 
     @property
     def _is_opaque(self) -> bool:

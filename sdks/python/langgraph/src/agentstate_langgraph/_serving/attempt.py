@@ -1,14 +1,14 @@
-"""One attempt of a run: it starts or resumes the graph, and returns a result or questions.
+"""One attempt of a run: it starts or resumes the graph, and asks the questions of its interrupts.
 
 With a ``Client``, its coroutines never suspend.
 """
 
 import logging
 from collections.abc import Mapping, Set
-from contextlib import suppress
 from typing import Any
 
 from agentstate import AsyncRunContext, RunContext, RunFailed, RunInterrupted
+from agentstate.adapters import Section, exempt_waiting_threads
 from langgraph.channels import UntrackedValue
 from langgraph.errors import EmptyInputError, GraphDrained, GraphRecursionError, InvalidUpdateError
 from langgraph.types import Command, Interrupt
@@ -20,17 +20,15 @@ from ..saver import AgentStateSaver
 from .checkpoints import RunCheckpoints
 from .closing import close_turn, messages_in
 from .output import Output
-from .position import Position, is_edit
+from .position import Position, is_edit, own_position, position_of
 from .steps import RUN, Steps
+from .tasks import STORED_GRAPHS, CallSections
 from .thread import Thread, UnreadableState
-from .workarounds import allow_stateless_subgraphs
 
 _LOG = logging.getLogger("agentstate")
 _LOST_THREAD = "the checkpoints of this run have expired or were deleted; starting over would repeat its finished steps"
 _TAKEN_THREAD = "the graph was invoked on this thread outside the run; starting over would repeat its finished steps"
 _SAFE_PATTERN = "LangGraph applies the answer even then; compute the value in an earlier node, or use current_run().ask"
-
-allow_stateless_subgraphs()
 
 
 class Attempt:
@@ -51,8 +49,11 @@ class Attempt:
     async def advance(self, config: Any, context: Any) -> Any:
         run = self._run
         config, context = [await result(one(run)) if callable(one) else one for one in (config, context)]
+        if isinstance(run, AsyncRunContext):
+            exempt_waiting_threads()
+        STORED_GRAPHS.set(self._checkpoints.graphs)
         # A stopped worker waits for this block, which `Steps` ends after the next stored step.
-        with run.hold():
+        with Section.of_attempt():
             try:
                 return await self._advance(config or {}, context)
             except BaseException:
@@ -75,10 +76,8 @@ class Attempt:
             interrupts, values = await self._stream(commands[-1], config, context, fork)
             if not interrupts:
                 return self._output_of(values)
-            position = await thread.position(await thread.state())
-            if not (command := await self._ask(interrupts, position)):
-                # The run waits for all its questions when the handler has returned.
-                return None
+            position = await position_of(thread, await thread.state())
+            command = await self._ask(interrupts, position)
             if command in commands:
                 raise RunFailed("the graph repeats an answered interrupt; give the subgraph with it a checkpointer")
             commands, fork = [*commands, command], {}
@@ -93,7 +92,7 @@ class Attempt:
         except UnreadableState:
             state = await thread.roll_back()
         else:
-            if position := await thread.own_position(state, has_begun):
+            if position := await own_position(thread, state, has_begun):
                 position.check_nodes()
                 return position
             if has_begun and RUN not in (state.metadata or {}) and not is_edit(state.metadata):
@@ -112,7 +111,7 @@ class Attempt:
             "metadata": {**given.get("metadata", {}), RUN: run.key},
         }
         chunks = self._thread.call(
-            self._graph.with_config(callbacks=[self._output]),
+            self._graph.with_config(callbacks=[self._output, CallSections()]),
             "stream",
             input,
             config,
@@ -149,21 +148,21 @@ class Attempt:
         await self._checkpoints.store_input()
         return list(interrupts.values()), values
 
-    async def _ask(self, interrupts: list[Interrupt], position: Position) -> Command[Any] | None:
-        """Returns the command that resumes the graph, if all interrupts have an answer."""
+    async def _ask(self, interrupts: list[Interrupt], position: Position) -> Command[Any]:
+        """Returns the command that resumes the graph. An interrupt without an answer suspends the attempt."""
         run, ids = self._run, position.question_ids()
+        unanswered = {}
         for one in interrupts:
             data, answer = plain(one.value), run.answer_of(ids[one.id])
             if answer is None:
-                with suppress(RunInterrupted):
-                    await result(run.ask(ids[one.id], data))
+                unanswered[ids[one.id]] = data
             elif answer.data != data:
                 _LOG.warning("run %r: the value of an answered interrupt has changed. %s", run.id, _SAFE_PATTERN)
         for node in self._output.nodes_with_model_calls(position.interrupted_tasks()):
             problem = "calls a model before an interrupt, whose value can change when the node runs again"
             _LOG.warning("run %r: node %r %s. %s", run.id, node, problem, _SAFE_PATTERN)
-        if any(ids[one.id] not in run.answers for one in interrupts):
-            return None
+        if unanswered:
+            await result(run.ask_many(unanswered, suspend=True))
         return Command(resume={one.id: run.answers[ids[one.id]] for one in interrupts})
 
     def _output_of(self, values: Any) -> Any:
@@ -177,7 +176,7 @@ class Attempt:
     async def _keep_partial_response(self) -> None:
         state, output = await self._thread.state(), self._run.output
         if state.tasks and self._thread.is_own(state.metadata):
-            unfinished = await (await self._thread.position(state)).unfinished()
+            unfinished = await (await position_of(self._thread, state)).unfinished()
             await close_turn(self._thread, state, said=[event for event in output if event.step in unfinished])
 
 

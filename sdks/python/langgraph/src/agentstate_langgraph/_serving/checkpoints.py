@@ -28,6 +28,8 @@ class RunCheckpoints(Checkpoints):
         """The claim is later than all writes of earlier attempts and runs. ``flush`` stores the output so far."""
         super().__init__(fenced.changes, fenced.recent)
         self._connection.min_seq = claim_seq
+        self.graphs: set[str] = set()
+        """The ``checkpoint_ns`` of each graph that has read its checkpoint. It does that before its first task."""
         self._flush = flush
         self._latest: dict[Scope, Found | None] = {}
         self._has_begun = False
@@ -48,6 +50,7 @@ class RunCheckpoints(Checkpoints):
         self._has_begun, self._may_hold_input = True, may_hold_input and not is_resumed
 
     async def find(self, scope: Scope, checkpoint_id: str | None = None) -> Found | None:
+        self.graphs.add(scope.checkpoint_ns)
         if checkpoint_id or scope.checkpoint_ns:
             return await super().find(scope, checkpoint_id)
         if self._has_begun and scope in self._latest:

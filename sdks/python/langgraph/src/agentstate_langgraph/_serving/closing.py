@@ -9,6 +9,7 @@ from langchain_core.messages import AIMessage, ToolMessage
 from langgraph.types import StateSnapshot
 
 from .._connection import result
+from .position import position_of
 from .thread import Thread, UnreadableState
 
 # LangGraph stores the update of a `Command` under this task. Unlike `update_state`, that calls no conditional edge.
@@ -50,7 +51,7 @@ def messages_in(values: Any) -> list[Any]:
 
 
 async def _messages_of_subgraphs(thread: Thread, state: StateSnapshot) -> list[list[Any]]:
-    position, branches = await thread.position(state), []
+    position, branches = await position_of(thread, state), []
     for ns in position.subgraphs:
         if ns.rpartition(":")[2] not in position.finished_tasks:
             try:

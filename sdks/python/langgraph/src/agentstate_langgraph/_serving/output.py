@@ -28,9 +28,9 @@ def _step_of(metadata: Mapping[str, Any] | None) -> str | None:
 
 
 class _Suspension(RunInterrupted, GraphDrained):
-    """LangGraph neither stores nor retries this error, calls no error handler, and lets parallel tasks finish."""
+    """LangGraph neither stores nor retries this error, and calls no error handler."""
 
-    reason = "the run waits"
+    reason = "the attempt has ended"
 
 
 class _Call(NamedTuple):

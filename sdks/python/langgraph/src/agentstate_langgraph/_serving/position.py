@@ -1,18 +1,18 @@
 """A turn between two steps: its open tasks and interrupts."""
 
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from agentstate import RunFailed
 from langgraph.checkpoint.base import CheckpointTuple
+from langgraph.checkpoint.serde.types import ERROR, INTERRUPT, RESUME, TASKS
 from langgraph.types import Command, StateSnapshot
 
+from .internals import ERROR_SOURCE
 from .steps import TURN
+from .thread import Thread
 
-if TYPE_CHECKING:
-    from .thread import Thread
-
-_NO_RESULT = ("__error__", "__error_source_node__", "__interrupt__", "__resume__")
+_NO_RESULT = (ERROR, ERROR_SOURCE, INTERRUPT, RESUME)
 
 
 def is_edit(metadata: Mapping[str, Any] | None) -> bool:
@@ -20,9 +20,7 @@ def is_edit(metadata: Mapping[str, Any] | None) -> bool:
 
 
 class Position:
-    def __init__(
-        self, thread: "Thread", states: Sequence[StateSnapshot], latest: Mapping[str, CheckpointTuple]
-    ) -> None:
+    def __init__(self, thread: Thread, states: Sequence[StateSnapshot], latest: Mapping[str, CheckpointTuple]) -> None:
         """``states`` are the edits of the thread, newest first, and then the state that the graph has left."""
         self.state = states[0]
         self.latest = latest
@@ -55,7 +53,7 @@ class Position:
             versions = {name: float(str(one).split(".")[0]) for name, one in checkpoint["channel_versions"].items()}
             begin = versions.get("__start__", 0)
             values = {name: one for name, one in checkpoint["channel_values"].items() if versions.get(name, 0) >= begin}
-            nodes = [send.node for send in values.get("__pregel_tasks", ())]
+            nodes = [send.node for send in values.get(TASKS, ())]
             nodes += [name.rpartition(":")[2] for name in values if name.startswith("branch:to:")]
             joins = [name for name in values if name.startswith("join:") and any(values[name])]
             if gone := [*(one for one in nodes if one not in graph.nodes), *(set(joins) - set(graph.channels))]:
@@ -75,18 +73,18 @@ class Position:
         return matches(graph.interrupt_after_nodes, await self._thread.state(state.parent_config))
 
     def interrupted_tasks(self) -> set[str]:
-        return {task for task, channel, _ in self._writes if channel == "__interrupt__"} - self.finished_tasks
+        return {task for task, channel, _ in self._writes if channel == INTERRUPT} - self.finished_tasks
 
     def question_ids(self) -> dict[str, str]:
         """Names the open interrupts, with the number of answers that their tasks have used.
 
         After an error, a task has both its interrupt and the answer. Giving it again would answer the next question.
         """
-        answers = {task: len(v) for task, channel, v in self._writes if channel == "__resume__" and isinstance(v, list)}
+        answers = {task: len(v) for task, channel, v in self._writes if channel == RESUME and isinstance(v, list)}
         used: dict[str, int] = {}
         tasks = self.interrupted_tasks()
         for task, channel, interrupts in self._writes:
-            for one in interrupts if channel == "__interrupt__" and task in tasks else ():
+            for one in interrupts if channel == INTERRUPT and task in tasks else ():
                 used[one.id] = used.get(one.id, 0) + answers.get(task, 0)
         return {id: f"{id}.{count}" if count else id for id, count in used.items()}
 
@@ -121,3 +119,25 @@ class Position:
         if found and found.metadata["step"] - is_edit(found.metadata) >= int(number):
             return False
         return task.rpartition(":")[2] not in self.finished_tasks
+
+
+async def position_of(thread: Thread, *states: StateSnapshot) -> Position:
+    return Position(thread, states, await thread.latest_checkpoints())
+
+
+async def own_position(thread: Thread, state: StateSnapshot, has_begun: bool) -> Position | None:
+    """Returns ``None`` unless this run, or the one that it retries, has written the thread's last step."""
+    states = [state]
+    while is_edit(last := states[-1].metadata) and not thread.is_own(last) and states[-1].parent_config:
+        states.append(await thread.state(states[-1].parent_config))
+    # With `keep_last`, an edit replaces the checkpoints of the run.
+    if thread.is_own(last) or (has_begun and last is None and len(states) > 1):
+        return await position_of(thread, *(one for one in states if one.metadata))
+    if not states[-1].tasks or not await thread.retries(last):
+        return None
+    if state.tasks:
+        return await position_of(thread, *states)
+    # A stop has dropped the tasks of the retried run.
+    position = await position_of(thread, states[-1])
+    position.fork = states[-1].config["configurable"]
+    return position

@@ -8,7 +8,7 @@ from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import CheckpointTuple
 from langgraph.runtime import RunControl
 
-from .workarounds import start_idle_subgraph
+from .internals import RETURN, start_idle_subgraph
 
 # The metadata of a checkpoint has the key of the run that wrote it, and `{"run": id, "first_step": number}`.
 RUN = "agentstate_run"
@@ -57,5 +57,5 @@ class Steps:
 
     def on_writes(self, writes: Sequence[tuple[str, Any]]) -> None:
         # All tasks of an entrypoint belong to one step.
-        if any(channel == "__return__" for channel, _ in writes):
+        if any(channel == RETURN for channel, _ in writes):
             self._run.progressed()

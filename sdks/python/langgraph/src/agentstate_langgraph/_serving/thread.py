@@ -12,7 +12,6 @@ from langgraph.types import StateSnapshot
 from .._connection import result
 from .._ids import thread_prefix
 from ..saver import AgentStateSaver
-from .position import Position, is_edit
 from .steps import RUN, TURN
 
 
@@ -70,27 +69,10 @@ class Thread:
                 return await self.update(found.config, "__copy__")
         return await self.state()
 
-    async def own_position(self, state: StateSnapshot, has_begun: bool) -> Position | None:
-        """Returns ``None`` unless this run, or the one that it retries, has written the thread's last step."""
-        states = [state]
-        while is_edit(last := states[-1].metadata) and not self.is_own(last) and states[-1].parent_config:
-            states.append(await self.state(states[-1].parent_config))
-        # With `keep_last`, an edit replaces the checkpoints of the run.
-        if self.is_own(last) or (has_begun and last is None and len(states) > 1):
-            return await self.position(*(one for one in states if one.metadata))
-        if not states[-1].tasks or not await self._retries(last):
-            return None
-        if state.tasks:
-            return await self.position(*states)
-        # A stop has dropped the tasks of the retried run.
-        position = await self.position(states[-1])
-        position.fork = states[-1].config["configurable"]
-        return position
-
     def is_own(self, metadata: Mapping[str, Any] | None) -> bool:
         return metadata is not None and metadata.get(RUN) == self.run.key
 
-    async def _retries(self, metadata: Mapping[str, Any] | None) -> bool:
+    async def retries(self, metadata: Mapping[str, Any] | None) -> bool:
         """Whether this run repeats the one that wrote a checkpoint, with the same input."""
         writer = (metadata or {}).get(TURN, {}).get("run")
         runs, id, seen = self.saver._connection.client.runs(self.run.namespace), self.run.id, set[str]()
@@ -105,7 +87,7 @@ class Thread:
                 id = run.retry_of
         return False
 
-    async def position(self, *states: StateSnapshot) -> Position:
+    async def latest_checkpoints(self) -> dict[str, CheckpointTuple]:
         latest: dict[str, CheckpointTuple] = {}
         # The checkpoints of running subgraphs are newer than that of the root graph.
         for _, scope in await self._addresses():
@@ -113,7 +95,7 @@ class Thread:
                 latest[ns] = found
             if not ns:
                 break
-        return Position(self, states, latest)
+        return latest
 
     async def _addresses(self) -> Any:
         work = self.saver._checkpoints.addresses(prefix=f"{thread_prefix(self.run.thread)}c/")

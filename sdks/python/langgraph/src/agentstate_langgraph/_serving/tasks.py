@@ -1,0 +1,61 @@
+"""Gives each task, tool call and model call of a graph its own section, and names the units of a replay."""
+
+import asyncio
+from collections.abc import Container
+from contextlib import suppress
+from contextvars import ContextVar
+from typing import Any
+from uuid import UUID
+
+from agentstate import RunTask
+from agentstate.adapters import Section
+from langchain_core.callbacks import BaseCallbackHandler
+from langgraph.types import PregelExecutableTask
+
+STORED_GRAPHS: ContextVar[Container[str]] = ContextVar("agentstate.stored_graphs", default=())
+"""The ``checkpoint_ns`` of each graph that uses the checkpointer of the current attempt."""
+
+
+class _StoredTask(Section):
+    """A task that a replay skips if it has finished."""
+
+
+def begin_task(task: PregelExecutableTask) -> Section:
+    """A graph without checkpoints starts again with new ids, so its tasks belong to its caller."""
+    graph = task.config["configurable"]["checkpoint_ns"].rpartition("|")[0]
+    return _StoredTask(RunTask(task.id)) if graph in STORED_GRAPHS.get() else Section()
+
+
+class CallSections(BaseCallbackHandler):
+    """One node can call several tools and models in parallel. Inline callbacks run in the context of each call."""
+
+    run_inline = True
+    ignore_chain = True
+
+    def __init__(self) -> None:
+        self._sections: dict[UUID, Section] = {}
+
+    def on_tool_start(self, *_: Any, run_id: UUID, tool_call_id: str | None = None, **__: Any) -> None:
+        parent = Section.current()
+        node = parent.task if isinstance(parent, _StoredTask) else None
+        self._begin(run_id, RunTask(f"{node.id}/{tool_call_id}", is_tool=True) if node and tool_call_id else None)
+
+    def on_chat_model_start(self, *_: Any, run_id: UUID, **__: Any) -> None:
+        self._begin(run_id, None)
+
+    def on_tool_end(self, *_: Any, run_id: UUID, **__: Any) -> None:
+        if section := self._sections.pop(run_id, None):
+            section.close()
+
+    on_llm_start = on_chat_model_start
+    on_tool_error = on_llm_end = on_llm_error = on_tool_end
+
+    def _begin(self, run_id: UUID, task: RunTask | None) -> None:
+        if not Section.current():
+            return
+        section = self._sections[run_id] = Section(task)
+        # LangChain reports no end of a call that was cancelled or interrupted.
+        section.close_with_parent()
+        with suppress(RuntimeError):
+            if caller := asyncio.current_task():
+                caller.add_done_callback(lambda _: section.close())
