@@ -9,6 +9,9 @@ from google.adk.sessions import Session
 from ._encoding import Json, delta_of
 
 _MARKER_PREFIX = "agentstate:"
+# The only private name of ADK that the adapter uses. Without it, a stale worker could overwrite another one's state.
+if not hasattr(Session(id="id", app_name="app", user_id="user"), "_storage_update_marker"):
+    raise ImportError("the sessions of this version of ADK have no _storage_update_marker; upgrade the adapter")
 
 
 class Revision(NamedTuple):
