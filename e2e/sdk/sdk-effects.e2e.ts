@@ -43,6 +43,12 @@ it.each<[string, Error, (error: Declined) => unknown, object]>([
     (error) => [error.message, error.cause],
     { output: ['no', 7] },
   ],
+  [
+    'its members',
+    new AggregateError([new Error('no')]),
+    (error) => (error as unknown as AggregateError).errors.map(String),
+    { output: ['Error: no'] },
+  ],
   ['the status of its response', new Declined(), (error) => error.response.status, { output: 402 }],
   [
     'no other member of that',

@@ -75,6 +75,40 @@ describe.each([DAY, 0])('with a suspension after %i s', (suspendAfterSeconds) =>
     expect(second).toEqual([first[1]]);
   });
 
+  it('opens a loser again for the next race, and refuses a promise whose waits are unknown', async () => {
+    const run = await finished(async ({ race, ask, emit }) => {
+      const answer = ask('ok');
+      await emit([await race([() => 'fast', answer]), await race([answer])]);
+      await race([ask('never').catch(() => 'caught')]);
+    });
+    expect(run.shown).toEqual([['fast', true]]);
+    expect(run.error).toContain('pass a function');
+  });
+
+  it('counts the failures after a race that has closed a sleep', async () => {
+    const run = await finished(async ({ race, sleep, once }) => {
+      await race([once('work', () => 1), sleep('deadline', DAY)]);
+      throw new Error('a bug');
+    });
+    expect(run).toMatchObject({ status: 'failed', attempts: 5 });
+  });
+
+  it('counts the failures of a handler that never gets to open its question', async () => {
+    const run = await finished(({ ask }) =>
+      Promise.all([ask('never'), Promise.reject(new TypeError('a bug'))]),
+    );
+    expect(run).toMatchObject({ status: 'failed', attempts: 5 });
+  });
+
+  it('opens a question before the effect that requests its answer', async () => {
+    const run = await finished(async ({ ask, once, id, namespace }) => {
+      const callback = ask('never by the test');
+      await once('submit', () => client.runs(namespace).answer(id, 'never by the test', 7));
+      return callback;
+    });
+    expect(run).toMatchObject({ output: 7, attempts: 1 });
+  });
+
   it('waits again in a loop with one name, and takes a negative time for now', async () => {
     const run = await finished(async ({ sleep, once, key, namespace }) => {
       for (const seconds of [0.01, -5, 0.01]) await sleep('poll', seconds);

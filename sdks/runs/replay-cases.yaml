@@ -77,12 +77,52 @@
       - call 2 once fallback => wake; timer 60000
       - awake => start 2; deliver 1
     - - outcome once slow; call 1 once slow => rest; timer 6000
-      - timer => close stuck the call of once fallback once slow
+      - timer; awake; call 2 once other => wake; timer 60000; deliver 1; close stuck the call of once fallback once slow
 
 - name: a timer can overtake a call before the handler has settled
   notes: [open once slow, call once fallback]
   attempts:
     - - call 1 once slow; call 2 once fallback batch=1 => start 1; start 2
+
+- name: output or a block after a timer delays the overtaken outcome
+  attempts:
+    - - call 1 once slow => start 1
+      - activity lane="" batch=1 ms=2000 =>
+      - finish 1 once slow => deliver 1
+    - - outcome once slow; call 1 once slow => rest; timer 6000
+      - activity lane="" batch=1; awake => wake; timer 60000; deliver 1
+    - - outcome once slow; call 1 once slow => rest; timer 6000
+      - timer; awake; end => wake; timer 60000; deliver 1; close result
+
+- name: no outcome overtakes a commit of output
+  attempts:
+    - - outcome question ok order=1; outcome sleep nap order=2; call 1 question ok; call 2 sleep nap => deliver 1
+      - hold 3 isStarted=true isCommit=true =>
+      - finish 3 => deliver 2
+
+- name: a replay continues if a semaphore has only changed the order, but not if a branch was slow
+  attempts:
+    - - call 1 once a; call 2 once b => start 1; start 2
+      - finish 2 once b; finish 1 once a => deliver 2; deliver 1
+    - - outcome once a; outcome once b; call 1 once a => rest; timer 3000
+      - timer; awake; call 2 once b => wake; timer 60000; deliver 1; deliver 2
+      - call 3 once new => start 3
+    - - outcome once a; outcome once b; call 1 once a => rest; timer 3000
+      - timer; awake; end => wake; timer 60000; deliver 1; close stuck the outcome of once b once a
+
+- name: a deploy may add a wait before a parallel step
+  attempts:
+    - - call 1 once a; call 2 once b => start 1; start 2
+      - finish 2 once b; finish 1 once a => deliver 2; deliver 1
+    - - outcome once a; call 1 once a; call 2 sleep new; finish 2 => start 2; rest; timer 60000
+
+- name: the next call of a limiter doesn't make an error final
+  attempts:
+    - - call 1 once a => start 1
+      - finish 1 error a error="new"; call 2 once b; end causes=[1] => keep 1 true; deliver 1; keep 1 false; start 2
+      - finish 2 once b => deliver 2; drop 1; close result
+    - - call 1 once a branch=1 => start 1
+      - finish 1 error a error="new"; call 2 once c branch=2 => keep 1 true; deliver 1; start 2
 
 - name: a cancelled call stays pending until it is cancelled again
   suspend_after_ms: 0

@@ -23,6 +23,12 @@ export function endAfter(error: unknown, isUnstorable: boolean): AttemptEnd {
   return { type: 'retry', error: text, delay_seconds: later?.seconds };
 }
 
+/** JavaScript has no class for timeouts. Any error may be one, unless it requests something or the runtime reports a bug. */
+export function isPossibleTimeout(error: unknown, end: AttemptEnd): boolean {
+  const isBug = [TypeError, ReferenceError, RangeError, SyntaxError].some((kind) => isErrorOf(error, kind));
+  return !isBug && end.type === 'retry' && end.delay_seconds === undefined;
+}
+
 /** A stuck replay is retried, because its machine or a request may only have been slow. */
 export function replayError(closing: Closing & { readonly as: 'divergence' | 'stuck' }): Error {
   const { expected, actual } = closing;

@@ -2,7 +2,7 @@
 import { ChildRunError, RunInterrupted } from '../errors.js';
 import { jsonBytes } from '../streams/content.js';
 import { textOf } from '../work.js';
-import { endAfter, replayError } from './attempt-end.js';
+import { endAfter, isPossibleTimeout, replayError } from './attempt-end.js';
 import type { EmitOptions, RunContext } from './context.js';
 import { Driver, type DriverSettings, type OuterAction } from './driver.js';
 import { Effects } from './effects.js';
@@ -11,10 +11,10 @@ import { Journal } from './journal.js';
 import { type AttemptEnd, isRefusedContent, type Outbox, Reports } from './outbox.js';
 import { Output } from './output.js';
 import type { AttemptParts } from './parts.js';
+import { Races } from './races.js';
 import type { Closing } from './replay/messages.js';
 import type { ClaimedRun, JournalPage, Outcomes } from './routes.js';
 import { type OutputEvent, validOutput } from './run.js';
-import type { Branch } from './scopes.js';
 import type { Slots } from './slots.js';
 import { Stay } from './stay.js';
 import { causesOf, isErrorOf } from './stored-errors.js';
@@ -29,7 +29,12 @@ export interface WorkerParts extends DriverSettings {
   readonly slots: Slots;
   /** Starts the watch of outcomes. A worker whose handlers never wait needs none. */
   readonly listen: () => void;
+  /** Resolves when a stopping worker has no claim left that could take a run back. */
+  readonly claimsEnded: () => Promise<unknown> | undefined;
 }
+
+/** A loop that catches every error would spin after its interruption. After so many calls, it gets no response. */
+const LATE_CALLS = 1_000;
 
 export class Attempt {
   readonly driver: Driver;
@@ -39,8 +44,8 @@ export class Attempt {
   private readonly stay: Stay;
   /** The outcomes that have arrived before the journal was complete. */
   private readonly earlyOutcomes: Outcomes[] = [];
-  /** The numbers of the calls behind the promises of waits. */
-  private readonly waitIds = new WeakMap<object, number>();
+  private readonly races: Races;
+  private lateCalls = 0;
   /** The errors of values that are too large or not JSON. */
   private readonly refusals = new Set<unknown>();
   private outcome: Outcome = { output: null };
@@ -59,7 +64,8 @@ export class Attempt {
     const journal = new Journal(claimed, reports, (place) => overtaken.reach(place));
     this.driver = driver;
     this.parts = { claimed, driver, journal, output: new Output(reports), reports, warn };
-    this.effects = new Effects(this.parts, overtaken);
+    this.effects = new Effects(this.parts, overtaken, () => this.stay.publishQuestions());
+    this.races = new Races(driver);
     this.waits = new Waits(this.parts);
     this.stay = new Stay(this.parts, this.waits, worker.slots);
   }
@@ -88,7 +94,7 @@ export class Attempt {
   /** Its methods work without `this`, so that a handler can destructure it. */
   context(): RunContext {
     const { claimed, driver, reports, output, journal } = this.parts;
-    const { effects, waits } = this;
+    const { effects, waits, races } = this;
     const { run } = claimed;
     return {
       id: run.id,
@@ -100,7 +106,9 @@ export class Attempt {
       parent: run.parent,
       attempt: run.attempts,
       lease: claimed.lease,
-      signal: driver.signal,
+      get signal(): AbortSignal {
+        return driver.signal;
+      },
       namespace: this.worker.outbox.routes.ns.name,
       answers: waits.answers,
       get isStopped(): boolean {
@@ -122,15 +130,23 @@ export class Attempt {
         ),
       flush: () => this.watched(this.committed(reports.flush()), true),
       once: (name, call, options) =>
-        this.watched(this.whileOpen(() => effects.once(name, call, options))) as Promise<never>,
+        races.admit(this.watched(this.whileOpen(() => effects.once(name, call, options)))) as Promise<never>,
       ask: (name, data, options) =>
         this.wait((id) => waits.ask(id, name, data ?? null, options)) as Promise<never>,
       answerOf: (name) => waits.answerOf(name),
       sleep: (name, seconds) => this.wait((id) => waits.sleep(id, name, seconds)),
       call: (name, input, options) =>
         this.wait((id) => waits.call(id, name, input ?? null, options)) as Promise<never>,
-      race: (branches) => this.watched(this.whileOpen(() => this.race(branches))) as Promise<never>,
-      hold: (work) => this.watched(driver.hold(work)),
+      race: (branches) =>
+        races.admitBranch((inBranch) =>
+          this.watched(this.whileOpen(() => inBranch(() => races.race(branches)))),
+        ) as Promise<never>,
+      hold: (work) => {
+        driver.noteActivity();
+        return races.admitBranch((inBranch) =>
+          this.watched(this.whileOpen(() => driver.hold(() => inBranch(work)))),
+        );
+      },
       adapt: (adapter) => void (driver.adapter = adapter),
       progressed: () => (driver.isClosed ? undefined : journal.progress()),
       resume: (kept, stepOf) => {
@@ -151,9 +167,7 @@ export class Attempt {
     if ('output' in outcome) return driver.send({ type: 'end' });
     // An adapter leaves between two steps when its worker stops.
     if (driver.isEnding && causesOf(outcome.error).some((cause) => isErrorOf(cause, RunInterrupted))) return;
-    // JavaScript has no class for timeouts, so any error that requests nothing specific may be one.
-    const end = this.failure(outcome.error, false);
-    const mayBeTimeout = end.type === 'retry' && end.delay_seconds === undefined;
+    const mayBeTimeout = isPossibleTimeout(outcome.error, this.failure(outcome.error, false));
     driver.send({ type: 'end', causes: this.effects.callsBehind(outcome.error), mayBeTimeout });
   }
 
@@ -197,6 +211,7 @@ export class Attempt {
     const { journal, reports } = this.parts;
     // Without its notes, the next attempt could take another path.
     if (end.type !== 'done' && end.type !== 'fail') await journal.save();
+    if (end.type === 'hand_over') await this.worker.claimsEnded();
     await reports.end(end);
   }
 
@@ -226,6 +241,7 @@ export class Attempt {
     reports.throwIfIncomplete();
     if (typeof data === 'function' || typeof data === 'symbol') jsonBytes(data);
     driver.send({ type: 'output' });
+    driver.noteActivity();
     if (output.isRepeated(data, effects)) return;
     const isParallel = effects.length === 0 && driver.hasOpenCalls && !driver.isResumed;
     const note = isParallel && output.beginParallel();
@@ -239,7 +255,7 @@ export class Attempt {
     const { driver } = this;
     if (this.stay.isResting || driver.isEnding) return commit;
     const id = driver.nextId();
-    driver.send({ type: 'hold', id, isStarted: true });
+    driver.send({ type: 'hold', id, isStarted: true, isCommit: true });
     await commit.finally(() => driver.send({ type: 'finish', id }));
   }
 
@@ -250,34 +266,11 @@ export class Attempt {
     const onEnd = driver.adapter.onWait?.();
     const waiting = this.whileOpen(() => work(id));
     if (onEnd) waiting.then(() => onEnd(), onEnd).catch((error: unknown) => driver.fail(error as Error));
-    const result = this.watched(waiting, true);
-    this.waitIds.set(result, id);
-    return result;
-  }
-
-  private async race(given: readonly (PromiseLike<unknown> | (() => unknown))[]): Promise<unknown> {
-    const { driver } = this;
-    const losers = new Set<Branch>();
-    const results = given.map(async (competitor) => {
-      const id = this.waitIds.get(competitor);
-      const branch = { waits: new Set(id === undefined ? [] : [id]), hasLost: false };
-      losers.add(branch);
-      try {
-        return await (typeof competitor === 'function'
-          ? driver.scopes.within({ branch }, competitor)
-          : competitor);
-      } finally {
-        losers.delete(branch);
-      }
-    });
-    try {
-      return await Promise.race(results);
-    } finally {
-      for (const branch of losers) driver.closeBranch(branch);
-    }
+    return this.races.admit(this.watched(waiting, true), [id], () => this.wait(work));
   }
 
   private async whileOpen<Result>(work: () => Promise<Result>): Promise<Result> {
+    if (this.driver.reason && ++this.lateCalls > LATE_CALLS) return new Promise(() => undefined);
     this.driver.throwIfInterrupted();
     return this.driver.isClosed ? this.driver.untilInterrupted() : work();
   }

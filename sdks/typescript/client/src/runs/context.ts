@@ -124,7 +124,7 @@ export interface RunContext<Input = unknown> {
   readonly call: <Output = unknown>(name: string, input?: unknown, options?: ChildOptions) => Promise<Output>;
   /**
    * Like `Promise.race`, but closes the waits that have lost. Pass the promises of this context, or functions for branches
-   * with several steps. Such a branch gets `RunInterrupted` from its wait or its next call. Effects and children run on.
+   * with several steps. Such a branch gets `RunInterrupted` from its wait and from later calls. Effects and children run on.
    */
   readonly race: <const Branches extends readonly (PromiseLike<unknown> | (() => unknown))[]>(
     branches: Branches,

@@ -2,8 +2,15 @@
 import { RunInterrupted } from '../errors.js';
 import type { RunAdapter } from './context.js';
 import { ignoreIfUnhandled } from './fallbacks/unhandled-interruptions.js';
-import { ReplayMachine, ROOT_LANE } from './replay/machine.js';
-import type { CallEvent, Closing, Note, ReplayAction, ReplayEvent } from './replay/messages.js';
+import { ReplayMachine } from './replay/machine.js';
+import {
+  type CallEvent,
+  type Closing,
+  type Note,
+  type ReplayAction,
+  type ReplayEvent,
+  ROOT_LANE,
+} from './replay/messages.js';
 import type { ClaimedRun } from './routes.js';
 import { MAX_TIMER_MS } from './run.js';
 import { type Branch, Scopes } from './scopes.js';
@@ -57,6 +64,7 @@ export class Driver {
   private isBatchOpen = false;
   private readonly pending = new Map<number, Pending>();
   private readonly controller = new AbortController();
+  private isSignalUsed = false;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private drainTimer: ReturnType<typeof setTimeout> | undefined;
   private onClose: (closing: Closing | undefined) => void = () => undefined;
@@ -70,6 +78,7 @@ export class Driver {
   }
 
   get signal(): AbortSignal {
+    this.isSignalUsed = true;
     return this.controller.signal;
   }
 
@@ -151,6 +160,11 @@ export class Driver {
     }
   }
 
+  noteActivity(): void {
+    if (this.hasOpenCalls && !this.isResumed)
+      this.send({ type: 'activity', lane: this.position.lane, batch: this.currentBatch() });
+  }
+
   /** Closes the waits of a branch that has lost a race, and refuses its later calls. */
   closeBranch(branch: Branch): void {
     branch.hasLost = true;
@@ -173,7 +187,7 @@ export class Driver {
     this.reason = reason;
     this.close(undefined);
     const error = new RunInterrupted(`run ${JSON.stringify(this.claimed.run.id)} ${REASONS[reason]}`);
-    ignoreIfUnhandled(error);
+    if (this.hasOpenCalls || this.isSignalUsed) ignoreIfUnhandled(error);
     for (const { reject } of this.pending.values()) reject(error);
     this.pending.clear();
     this.controller.abort(error);
@@ -247,7 +261,12 @@ export class Driver {
   }
 }
 
-const lostRace = (): Error => ignoreIfUnhandled(new RunInterrupted('this branch has lost a race'));
+const lostRace = (): Error =>
+  ignoreIfUnhandled(
+    new RunInterrupted(
+      'this branch has lost a race, which has closed its waits; to wait again, repeat the call',
+    ),
+  );
 
 const timerFor = (ms: number, call: () => void): ReturnType<typeof setTimeout> =>
   setTimeout(call, Math.min(ms, MAX_TIMER_MS));

@@ -38,6 +38,7 @@ export class Effects {
   constructor(
     private readonly parts: AttemptParts,
     private readonly overtaken: OvertakenResults,
+    private readonly beforeEffect: () => Promise<void> | undefined,
   ) {}
 
   /** Passes the outcomes of earlier attempts to the replay machine. */
@@ -138,7 +139,7 @@ export class Effects {
     if (!repeat && journal.results.has(placeOf('once', name)))
       return { error: new OnceInterruptedError(name, key) };
     this.called.add(name);
-    await Promise.all([journal.save(), repeat || this.store({ name })]);
+    await Promise.all([journal.save(), this.beforeEffect(), repeat || this.store({ name })]);
     try {
       driver.throwIfInterrupted();
       if (driver.isClosed) await driver.untilInterrupted();
@@ -195,7 +196,7 @@ export class Effects {
     return rebuiltError(stored.value as StoredError, errors, (missing) => {
       const problem = `step ${JSON.stringify(name)} has failed in an earlier attempt, and ${missing} can't be rebuilt`;
       const advice =
-        'pass its class in the option errors, or catch it within the function and return a JSON value';
+        'catch it within the function and return a JSON value, or pass a missing class in the option errors';
       if (!repeat || this.hasEffectAfter(stored)) return driver.fail(new RunFailed(`${problem}; ${advice}`));
       warn(`${problem}, so its function is called again with the same key; ${advice}`);
       driver.send({ type: 'repeat', id });

@@ -62,13 +62,14 @@ export class Questions {
       if (this.announced.has(id)) return { id };
       const question = this.get(id);
       this.announced.add(id);
+      if (!question.repeats) this.parts.journal.noteNews();
       this.parts.output.addQuestion(question);
       return question;
     });
   }
 
   private create(asked: StoredQuestion, last: StoredQuestion | undefined): StoredQuestion {
-    const { driver, journal, warn } = this.parts;
+    const { driver, warn } = this.parts;
     const { id: name, data } = asked;
     let id = name;
     for (let number = 2; this.known.has(id); number++)
@@ -81,7 +82,7 @@ export class Questions {
       if (repeats > REPEATS)
         throw driver.fail(new RunFailed(`${change}, ${repeats} times in a row; ${advice}`));
       warn(`${change}, so it is asked again as ${JSON.stringify(id)}; ${advice}`);
-    } else journal.noteNews();
+    }
     const question = id === name ? asked : { ...asked, id, name, repeats };
     this.set(question);
     return question;

@@ -59,6 +59,11 @@ export class Scopes {
     }
   }
 
+  /** The caller's branches also close the waits of this one, which may have begun outside them. */
+  adopt({ waits }: Branch): void {
+    for (const { branch } of this.current) for (const id of waits) branch?.waits.add(id);
+  }
+
   /** Resolves when the running functions have ended. */
   async ended(): Promise<void> {
     await Promise.allSettled([...this.running.values()].flatMap((result) => result ?? []));

@@ -1,7 +1,7 @@
 // A sleep that is called again after it has returned waits again. The server starts each name once, so each round has its own.
 import { beginningOf } from '../unicode.js';
 import { type Journal, placeOf } from './journal.js';
-import { ROOT_LANE } from './replay/machine.js';
+import { ROOT_LANE } from './replay/messages.js';
 import { REPEATED_NAME_BYTES } from './run.js';
 
 const nameOf = (name: string, round: number): string =>

@@ -9,6 +9,7 @@ const EVICTION_DELAY_MS = 5_000;
 
 export class Stay {
   isResting = false;
+  private publishing: Promise<void> | undefined;
   /** The last wait before which the output is marked as valid. */
   private markedPlace: string | undefined;
 
@@ -18,8 +19,15 @@ export class Stay {
     private readonly slots: Slots,
   ) {}
 
-  async publish(): Promise<void> {
-    await this.report(false);
+  publish(): Promise<void> {
+    return (this.publishing = this.report(false));
+  }
+
+  /** Resolves when the questions so far can be answered, because the next effect may request an answer. */
+  publishQuestions(): Promise<void> | undefined {
+    const { waits } = this;
+    const hasNew = waits.namesOf('question').some((id) => !waits.questions.isAnnounced(id));
+    return hasNew && !this.parts.driver.isClosed ? this.publish() : this.publishing;
   }
 
   async rest(): Promise<void> {

@@ -20,6 +20,8 @@ export interface StoredError {
   /** The numbers and booleans of its other members, such as the `status` of a `response`. */
   readonly parts?: Readonly<Record<string, Members>>;
   readonly cause?: StoredError;
+  /** The members of an `AggregateError`. */
+  readonly errors?: readonly StoredError[];
 }
 
 /** Returns the error that ends an attempt whose handler needs something that was not stored. */
@@ -84,11 +86,17 @@ export function storedError(error: unknown, depth = 0): StoredError {
   if (earlier) return earlier;
   if (typeof stack !== 'string') return { value: isStorable(error) ? error : textOf(error) };
   const classes = classesOf(error).slice(0, -1);
-  const members = Object.entries({ name, stack, ...(error as object) })
+  const members = Object.entries({ ...hiddenMembersOf(error as object), name, stack, ...(error as object) })
     .filter(([key]) => key !== 'cause')
     .slice(0, FIELDS);
+  // A library may hide a member because it is secret.
+  const isShown = (key: string): boolean =>
+    ['name', 'stack'].includes(key) || Object.prototype.propertyIsEnumerable.call(error, key);
   const isField = ([key, value]: readonly [string, unknown]): boolean =>
-    !PRIVATE_FIELDS.includes(key) && isStorable(value);
+    !PRIVATE_FIELDS.includes(key) && isShown(key) && isStorable(value);
+  const { errors } = error as AggregateError;
+  const isWhole =
+    depth === 0 && isErrorOf(error, AggregateError) && Array.isArray(errors) && errors.length <= CAUSES;
   return {
     class: classes[0]?.name ?? 'Error',
     classes: classes.map((one) => one.name),
@@ -100,8 +108,17 @@ export function storedError(error: unknown, depth = 0): StoredError {
         .filter((one) => one[1] !== undefined && !isField(one))
         .map(([key, value]) => [key, numbersOf(value)]),
     ),
+    ...(isWhole && { errors: errors.map((member) => storedError(member, 2)) }),
     ...(cause !== undefined && depth < 2 && { cause: storedError(cause, depth + 1) }),
   };
+}
+
+/** Some public members aren't enumerable, such as the `response` of got's errors. */
+function hiddenMembersOf(error: object): Members {
+  const members = Object.entries(Object.getOwnPropertyDescriptors(error))
+    .filter(([key]) => !key.startsWith('_') && key !== 'message' && key !== 'errors')
+    .map(([key, { value }]): [string, unknown] => [key, value]);
+  return Object.fromEntries(members);
 }
 
 function numbersOf(value: unknown): Members {
@@ -141,6 +158,12 @@ export function rebuiltError(
     };
     define(key, new Proxy(numbers, { get }), false);
   }
+  if (stored.errors)
+    define(
+      'errors',
+      stored.errors.map((member) => rebuiltError(member, listed, onMissing)),
+      false,
+    );
   STAND_INS.set(error, stored);
   const belongsTo = (kind: ErrorClass): boolean => {
     const { classes = [] } = stored;

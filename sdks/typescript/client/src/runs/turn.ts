@@ -65,7 +65,10 @@ export class Turn {
       this.warnings.add(text);
     });
     this.driver = this.attempt.driver;
-    claimed.lease.signal.addEventListener('abort', () => this.interrupt('lost'));
+    claimed.lease.signal.addEventListener('abort', () => {
+      // The end of a closed attempt releases the lease, so a renewal can fail before its response arrives.
+      if (!this.driver.isClosed) this.interrupt('lost');
+    });
   }
 
   interrupt(reason: Reason): void {

@@ -59,10 +59,12 @@ export class Waits {
 
   receive({ questions = [], results = [] }: Outcomes): void {
     for (const [at, question] of questions.entries()) {
-      if (!('value' in question) && !question.timed_out) continue;
+      const place = placeOf('question', question.id);
+      const isOver = 'value' in question || question.timed_out;
+      if (!isOver || this.orders.has(place)) continue;
       this.questions.set(question);
       // The answers of a run that workers of 0.2 can serve have no order, except that of their list.
-      this.addOutcome(placeOf('question', question.id), question.order ?? at, question.timed_out === true);
+      this.addOutcome(place, question.order ?? at, question.timed_out === true);
     }
     for (const result of results) {
       if (result.kind !== 'sleep' && result.kind !== 'child') continue;
@@ -190,6 +192,7 @@ export class Waits {
     // Output under way counts as work. After it, a question can open together with the status `waiting`.
     if (!wait.start) return reports.flush();
     await Promise.all([journal.save(), reports.start(wait.start)]);
-    journal.noteNews();
+    // A handler that fails after a race opens its closed sleep again in each attempt. That is no progress.
+    if (!journal.results.has(placeOf('error', wait.name, 'closed_sleep'))) journal.noteNews();
   }
 }

@@ -37,6 +37,7 @@ export class Worker {
   private readonly owner: string;
   private readonly parts: WorkerParts;
   private readonly outcomes: OutcomeWatch;
+  private claiming: Promise<void> | undefined;
   private listening: Promise<void> | undefined;
   /** The news during a claim, with the keys of their runs. They can overtake its response. */
   private newsDuringClaim: { readonly key: string; readonly apply: (turn: Turn) => void }[] | undefined;
@@ -66,6 +67,7 @@ export class Worker {
       slots: new Slots(options.concurrency ?? 1, options.maxStaying ?? MAX_STAYING, () => this.onRoom()),
       drainMs: (checkedSeconds('drainSeconds', options.drainSeconds) ?? DRAIN_SECONDS) * 1_000,
       suspendAfterMs: suspendAfterSecondsOf(options) * 1_000,
+      claimsEnded: () => (this.ending.signal.aborted ? this.claiming?.catch(() => undefined) : undefined),
       listen: () => void (this.listening ??= this.listen()),
     };
   }
@@ -82,10 +84,8 @@ export class Worker {
     };
     signal?.addEventListener('abort', stop);
     if (signal?.aborted) stop();
-    const loops = [
-      this.repeat(() => this.followStops(), this.drained),
-      this.repeat(() => this.claim(), this.ending),
-    ];
+    this.claiming = this.repeat(() => this.claim(), this.ending);
+    const loops = [this.repeat(() => this.followStops(), this.drained), this.claiming];
     try {
       await Promise.all(loops);
     } finally {

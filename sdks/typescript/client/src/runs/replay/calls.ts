@@ -50,6 +50,11 @@ export class Calls {
     return this.work.some((id) => this.started.has(id));
   }
 
+  /** The number of recorded calls that a probe has passed, and that the handler has not made since. */
+  get owedCount(): number {
+    return [...this.lanes.values()].reduce((sum, lane) => sum + lane.owedCount, 0);
+  }
+
   lane(name: string): Lane {
     const lane = this.lanes.get(name) ?? new Lane(name, this.act);
     this.lanes.set(name, lane);
@@ -143,18 +148,33 @@ export class Calls {
     }
   }
 
+  /** These errors have ended their lane in the tick of their delivery, so no branch has awaited a call after them. */
+  markUnhandled(causes: readonly number[], tick: number): void {
+    for (const setback of causes.length > 0 ? this.setbacks : [])
+      if (setback.tick === tick && causes.includes(setback.call.id)) setback.isFinal = setback.wasFinal;
+  }
+
   revokeUnhandled(causes: readonly number[]): void {
     for (const lane of this.lanes.values()) lane.revokeUnhandled(causes);
   }
 
   blocked(): readonly Blocked[] {
-    return [...this.open.values()].flatMap((call): Blocked[] => {
+    const open = [...this.open.values()];
+    // The missing call may come after a wait that a deploy has added.
+    const isAddedWait = (call: Call): boolean =>
+      call.kind !== 'once' &&
+      !call.isStored &&
+      !this.unstarted.has(call) &&
+      !this.lane(call.lane).recording.of(call.key);
+    const waitingLanes = new Set(open.filter(isAddedWait).map(({ lane }) => lane));
+    return open.flatMap((call): Blocked[] => {
       const lane = this.lane(call.lane);
       const required = this.unstarted.has(call) && lane.requiredBefore(call);
       if (required) return [{ call, note: required, state: 'new' }];
       const note = lane.blockerOf(call);
       const hasEnded = this.outcomeOf(call) ?? lane.recordedCancellation(call);
-      return note ? [{ call, note, state: hasEnded ? 'ended' : 'waiting' }] : [];
+      const mayComeLater = waitingLanes.has(call.lane) && note?.type !== 'activity';
+      return note ? [{ call, note, state: hasEnded && !mayComeLater ? 'ended' : 'waiting' }] : [];
     });
   }
 

@@ -1,5 +1,5 @@
 // The calls that a replay runs or skips together. A lane notes their order, and holds a replay to the recorded one.
-import type { Act, CallEvent, Note, OutcomeEvent } from './messages.js';
+import { type Act, type CallEvent, type Note, type OutcomeEvent, ROOT_LANE } from './messages.js';
 import { Recording } from './recording.js';
 
 /** The time of an event. A tick lasts until the handler has settled, and has at most one outcome. */
@@ -21,8 +21,11 @@ export interface Call extends CallEvent, Moment {
 export interface Setback extends Moment {
   readonly call: Call;
   readonly wasAlone: boolean;
+  readonly wasFinal: boolean;
   /** Some branch has made a call after it. */
   isFollowed: boolean;
+  /** Its branch has. Any call of the same tick may be that one, because a limiter reacts to the error, too. */
+  hasReacted: boolean;
   isFinal: boolean;
 }
 
@@ -32,6 +35,12 @@ export class Lane {
   private readonly open = new Map<string, Call>();
   /** The open calls without an `open` note. They get it when something happens in parallel. */
   private readonly unnoted = new Set<Call>();
+  /** The open calls since which the handler has shown no activity, and those that lack a note of that. */
+  private readonly quiet = new Set<Call>();
+  private readonly withoutActivityNote = new Set<Call>();
+  /** The recorded calls that outcomes have passed during a probe, by their keys; see `probe`. */
+  private readonly owed = new Map<string, Note>();
+  private isProbing = false;
   private readonly counts = new Map<string, number>();
   private readonly delivered = new Set<string>();
   /** The setbacks whose branch may not have made its next call yet. */
@@ -44,6 +53,10 @@ export class Lane {
     private readonly act: Act,
   ) {}
 
+  get owedCount(): number {
+    return this.owed.size;
+  }
+
   begin(event: CallEvent, now: Moment, isStored: boolean): Call {
     const isDuplicate = this.delivered.has(event.place);
     const call = { key: this.nextKey(event), isStored, isDuplicate, ...now, ...event };
@@ -51,10 +64,12 @@ export class Lane {
     this.rule = call.rule;
     this.firstCallMs ??= now.ms;
     this.recording.repeat(recorded?.call);
+    if (this.owed.delete(call.key) && this.owed.size === 0) this.isProbing = false;
     // The data of a question has changed, or a worker of 0.3 has removed an error.
     if (recorded?.end?.note.type === 'outcome' && !isStored) this.revoke(call);
     if (call.isDuplicate) return call;
 
+    this.unfollowed = this.unfollowed.filter(({ tick, hasReacted }) => !hasReacted || tick === now.tick);
     const [oldest] = this.open.values();
     const required = this.requirementOf(call);
     const isParallel = oldest !== undefined && oldest.batch < call.batch;
@@ -66,10 +81,38 @@ export class Lane {
     this.followSetbacks(call);
     this.open.set(call.key, call);
     if (recorded?.since === undefined) this.unnoted.add(call);
+    if (recorded?.activity) this.quiet.add(call);
+    else if (!isStored) this.withoutActivityNote.add(call);
     return call;
   }
 
+  /** Activity is not named, and may vary. So it only delays an outcome, until any activity or the next probe. */
+  addActivity(batch: number, ms: number, isReaction: boolean): void {
+    this.quiet.clear();
+    for (const call of isReaction ? [] : this.withoutActivityNote) {
+      if (call.batch >= batch) return;
+      this.withoutActivityNote.delete(call);
+      if (!this.isHeldBack(call)) this.note('activity', call, { ms });
+    }
+  }
+
+  /**
+   * The replay is stuck. A semaphore may have admitted its calls in another order, and admit the missing ones only after
+   * an outcome. So outcomes may pass those calls, but nothing new starts until the handler has made them all.
+   */
+  probe(): void {
+    const isStuckOnActivity = [...this.quiet].some(({ isStored }) => isStored);
+    this.quiet.clear();
+    // A function of `once` or a framework would store the result of a wrong order.
+    this.isProbing = !isStuckOnActivity && this.name === ROOT_LANE;
+  }
+
   deliver(call: Call, now: Moment, error: OutcomeEvent['error']): void {
+    if (this.isProbing) {
+      for (const note of this.recording.before(call.key, this.open, call.rule === 'resumed'))
+        this.owed.set(note.call, note);
+      this.isProbing = this.owed.size > 0;
+    }
     this.end(call, 'outcome', now, error !== undefined);
     if (error === undefined) this.delivered.add(call.place);
     else this.addSetback(call, now, error);
@@ -93,14 +136,17 @@ export class Lane {
   blockerOf(call: Call): Note | undefined {
     return (
       this.recordedCancellation(call) ??
-      this.recording.firstBefore(call.key, this.open, call.rule === 'resumed')
+      this.recording.before(call.key, this.open, this.isProbing || call.rule === 'resumed').next().value ??
+      (this.quiet.has(call) ? this.recording.of(call.key)?.activity : undefined)
     );
   }
 
   /** Returns a recorded call for which the start of a new call, or the end of the lane, must wait. */
   requiredBefore(call?: Call): Note | undefined {
     const isRecorded = call !== undefined && this.recording.of(call.key) !== undefined;
-    return isRecorded || this.rule === 'resumed' ? undefined : this.recording.firstRequired();
+    if (isRecorded || this.rule === 'resumed') return undefined;
+    const [owed] = this.owed.values();
+    return owed ?? this.recording.firstRequired();
   }
 
   /** The lane has failed. The calls whose setbacks it may not have handled are made again. */
@@ -135,19 +181,18 @@ export class Lane {
   }
 
   private followSetbacks(next: Call): void {
-    const remaining: Setback[] = [];
     for (const setback of this.unfollowed) {
       setback.isFollowed = true;
       if (isSameBranch(setback, next)) this.confirm(setback);
-      else if (this.open.size > 0) remaining.push(setback);
+      else if (this.open.size === 0) setback.hasReacted = true;
     }
-    this.unfollowed = remaining;
   }
 
   private confirm(setback: Setback): void {
     const { id, kind } = setback.call;
     if (!setback.isFinal && kind === 'once') this.act({ type: 'keep', id, isTentative: false });
     setback.isFinal = true;
+    setback.hasReacted = true;
   }
 
   private addSetback(call: Call, now: Moment, state: OutcomeEvent['error']): void {
@@ -156,6 +201,8 @@ export class Lane {
       call,
       wasAlone: this.open.size === 0,
       isFollowed: this.recording.followersOf(call.key).length > 0,
+      hasReacted: false,
+      wasFinal: state === 'final',
       isFinal: state === 'final',
       ...now,
     };
@@ -168,6 +215,8 @@ export class Lane {
     const recorded = this.recording.of(call.key)?.end;
     const wasNoted = !this.unnoted.delete(call);
     this.open.delete(call.key);
+    this.quiet.delete(call);
+    this.withoutActivityNote.delete(call);
     this.recording.repeat(recorded);
     const isSequential = !wasNoted && this.open.size === 0;
     if (recorded || call.isDuplicate || (isSequential && !isSetback)) return;
@@ -191,6 +240,5 @@ export class Lane {
 
 /** Whether a call continues the branch that has got a setback, and not a parallel one. */
 function isSameBranch({ call, tick, wasAlone }: Setback, next: Call): boolean {
-  const isReaction = next.tick === tick && !call.isInThread;
-  return isReaction || (call.branch === undefined ? wasAlone : call.branch === next.branch);
+  return call.branch === undefined ? next.tick === tick || wasAlone : call.branch === next.branch;
 }

@@ -5,20 +5,33 @@
 // after the previous outcome, and in a replay for the events that the call's lane has recorded before it.
 import { type Blocked, Calls } from './calls.js';
 import type { Call, Moment, Setback } from './lane.js';
-import type { CallEvent, Closing, EndEvent, Note, ReplayAction, ReplayEvent } from './messages.js';
+import {
+  type CallEvent,
+  type Closing,
+  type EndEvent,
+  type Note,
+  type ReplayAction,
+  type ReplayEvent,
+  ROOT_LANE,
+} from './messages.js';
 
 /** A replay is stuck if a recorded event takes this much longer than it did. */
 const STUCK_FACTOR = 1.5;
 const STUCK_MARGIN_MS = 3_000;
 /** The first delay of the replay after an error that may be a timeout around a wait. */
 const TIMEOUT_REPLAY_MS = 1_000;
-/** The lane of the handler itself. */
-export const ROOT_LANE = '';
+/** An outcome waits for at most so many commits of output, so that a branch that only emits can't delay it indefinitely. */
+const COMMITS_PER_OUTCOME = 32;
 
 export class ReplayMachine {
   private actions: ReplayAction[] = [];
   private readonly calls = new Calls((action) => this.actions.push(action));
   private readonly unstartedHolds = new Set<number>();
+  /** The commits under way, and all since the last outcome. They take no time in a replay, so no outcome overtakes them. */
+  private readonly commits = new Set<number>();
+  private commitCount = 0;
+  /** The end of a stuck replay, unless its probe brings the missing calls. */
+  private probed: Closing | undefined;
   private now: Moment = { ms: 0, tick: 0 };
   /** The cause of the current tick; `undefined` while the handler is settled. */
   private reactsTo: 'outcome' | 'other' | undefined;
@@ -86,6 +99,8 @@ export class ReplayMachine {
         return this.clearTimer();
       case 'timer':
         return this.onTimer();
+      case 'activity':
+        return this.calls.lane(event.lane).addActivity(event.batch, this.now.ms, this.reactsTo === 'outcome');
       case 'output':
         if (this.timer) this.actions.push({ type: 'timer', ms: this.timer.ms });
         return;
@@ -106,16 +121,19 @@ export class ReplayMachine {
     const isAdmitted = this.admits(event.parent);
     if (this.result && !isAdmitted) return;
     this.unsettle('other');
+    // A missing call that no outcome has released was only slow, and may have lost a race because of the probe.
+    if (this.reactsTo !== 'outcome' && this.openProbe) return this.abandon(this.openProbe);
     // During a shutdown, waits still begin. A refused effect is noted, because it may follow from a race or an error.
     if (!this.calls.add(event, this.now, isAdmitted || event.kind !== 'once')) this.hasRefusedCall = true;
   }
 
-  private onHold({ id, parent, isStarted }: ReplayEvent & { readonly type: 'hold' }): void {
+  private onHold({ id, parent, isStarted, isCommit }: ReplayEvent & { readonly type: 'hold' }): void {
     if (!isStarted && !this.admits(parent)) {
       this.hasRefusedCall = true;
       return;
     }
     this.unsettle('other');
+    if (isCommit && ++this.commitCount <= COMMITS_PER_OUTCOME) this.commits.add(id);
     this.calls.work.add(id, parent);
     if (isStarted) this.calls.work.start(id);
     else this.unstartedHolds.add(id);
@@ -123,6 +141,8 @@ export class ReplayMachine {
 
   private onFinish({ id, outcome, causes = [] }: ReplayEvent & { readonly type: 'finish' }): void {
     const { calls } = this;
+    this.commits.delete(id);
+    if (this.reactsTo) calls.markUnhandled(causes, this.now.tick);
     // The code after a block continues without a `deliver`.
     if (!calls.open.has(id)) this.unsettle('other');
     for (const call of outcome?.error ? calls.open.values() : [])
@@ -154,7 +174,22 @@ export class ReplayMachine {
     if (!this.timer) return;
     // While the handler waits for a slot, a block may already work.
     if (this.status === 'waking') this.abandon(this.timer.closing);
-    else this.close(this.closing ?? this.timer.closing);
+    else if (this.closing || !this.probe(this.timer.closing)) this.close(this.closing ?? this.timer.closing);
+  }
+
+  /** Returns whether a stuck replay has an outcome to try. */
+  private probe(closing: Closing): boolean {
+    if (closing.as !== 'stuck') return false;
+    const ended = this.calls.blocked().filter(({ state }) => state === 'ended');
+    for (const name of new Set(ended.map(({ call }) => call.lane))) this.calls.lane(name).probe();
+    if (!this.calls.nextReady()) return false;
+    this.probed = closing;
+    this.clearTimer();
+    return true;
+  }
+
+  private get openProbe(): Closing | undefined {
+    return this.probed && this.calls.owedCount > 0 ? this.probed : undefined;
   }
 
   /** The handler's result no longer counts. */
@@ -165,8 +200,10 @@ export class ReplayMachine {
 
   private onEnd(event: EndEvent): void {
     if (this.result) return;
+    if (this.openProbe) return this.abandon(this.openProbe);
     this.result = event;
     if (event.causes) {
+      if (this.reactsTo) this.calls.markUnhandled(event.causes, this.now.tick);
       this.closing = (event.mayBeTimeout && this.afterTimeout(event.causes)) || { as: 'result' };
     } else if (!this.hasRefusedCall) {
       const required = this.calls.lane(ROOT_LANE).requiredBefore();
@@ -213,13 +250,16 @@ export class ReplayMachine {
     const hasUnstartedWork = this.startWork();
     if (this.reactsTo) return;
     const ready = calls.nextReady();
-    if (ready && this.status === 'running') {
+    if (ready && this.status === 'running' && this.commits.size === 0) {
+      this.commitCount = 0;
       this.unsettle('outcome');
       return calls.deliver(ready, this.now);
     }
     // An effect that the handler has called without `await` runs even after the handler has returned.
     const mustFinish = calls.work.isUnderWay || (hasUnstartedWork && closing?.as === 'result');
     if (closing && !mustFinish) return this.close(closing);
+    if (!ready && !hasUnstartedWork && !calls.hasWorkingEffect && this.openProbe)
+      return this.close(this.openProbe);
     const isIdle = !ready && !hasUnstartedWork && !calls.work.isUnderWay && calls.open.size > 0;
     if (isIdle) return this.idle();
     if (this.status === 'resting') return this.wake();
@@ -227,9 +267,9 @@ export class ReplayMachine {
     if (!this.timer && !closing && !calls.hasWorkingEffect) this.limitBlockedCalls();
   }
 
-  /** A block of `hold` may wait for a blocked call that isn't visibly inside it, as in a framework's callback. */
+  /** The `hold` of an adapter may wait for a blocked call that isn't visibly inside it. */
   private limitBlockedCalls(): void {
-    const blocked = this.calls.blocked();
+    const blocked = this.calls.blocked().filter(({ call }) => call.lane !== ROOT_LANE || call.rule);
     const failure = failureOf(blocked);
     if (failure) this.setTimer(patienceMs(blocked) + this.suspendAfterMs, failure);
   }

@@ -1,10 +1,13 @@
 // The input and the output of the replay machine. A place names an outcome, such as `once pay`; its value stays outside.
 
+/** The lane of the handler itself. */
+export const ROOT_LANE = '';
+
 export type CallKind = 'once' | 'question' | 'sleep' | 'child';
 
 /** A fact about the order of an attempt; see sdks/runs/FORMAT.md, "Notes". */
 export interface Note {
-  readonly type: 'open' | 'call' | 'outcome' | 'cancel' | 'revoke';
+  readonly type: 'open' | 'call' | 'activity' | 'outcome' | 'cancel' | 'revoke';
   readonly lane: string;
   readonly call: string;
   /** The time since the start of its attempt. */
@@ -31,8 +34,6 @@ export interface CallEvent {
   readonly parent?: number | undefined;
   /** The task or the thread of the caller, if the language identifies it. */
   readonly branch?: number;
-  /** Other threads make calls at any time, so a call right after this one's error is no evidence of a `catch`. */
-  readonly isInThread?: boolean;
   /** A new answer to this question is left to a replay. */
   readonly suspends?: boolean | undefined;
   /** A stored error records that the call was cancelled after this time. */
@@ -61,12 +62,13 @@ export type ReplayEvent =
   | CallEvent
   | OutcomeEvent
   | EndEvent
-  /** The handler calls `hold`. With `isStarted`, the block can't wait for its `start`. */
+  /** The handler calls `hold`. With `isStarted`, the block can't wait for its `start`. A commit of output is such a block. */
   | {
       readonly type: 'hold';
       readonly id: number;
       readonly parent?: number | undefined;
       readonly isStarted?: boolean;
+      readonly isCommit?: boolean;
     }
   /** The work of a `start` is over: a block has ended, a wait is durable, or a function has an `outcome`. */
   | {
@@ -80,6 +82,8 @@ export type ReplayEvent =
   | { readonly type: 'repeat'; readonly id: number }
   /** The responses to `settle`, `wake` and `timer`. */
   | { readonly type: 'settled' | 'awake' | 'timer' }
+  /** A handler without a framework calls `emit` or `hold` while calls are open, so its timer may have overtaken them. */
+  | { readonly type: 'activity'; readonly lane: string; readonly batch: number }
   /** The handler has emitted output. */
   | { readonly type: 'output' }
   /** The worker stops, or has too many staying handlers. */

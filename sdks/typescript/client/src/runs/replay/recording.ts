@@ -11,6 +11,7 @@ export interface Entry {
 interface RecordedCall {
   since?: number | undefined;
   call?: Entry;
+  activity?: Note;
   end?: Entry | undefined;
 }
 
@@ -30,6 +31,10 @@ export class Recording {
     this.calls.set(note.call, recorded);
     if (note.type === 'open') {
       recorded.since ??= entry.position;
+      return;
+    }
+    if (note.type === 'activity') {
+      recorded.activity = note;
       return;
     }
     const field = note.type === 'call' ? 'call' : 'end';
@@ -75,15 +80,18 @@ export class Recording {
     return undefined;
   }
 
-  /** Returns an event that came while a call was open, and that this attempt has not repeated yet. */
-  firstBefore(key: string, open: ReadonlyMap<string, unknown>, maySkipCalls: boolean): Note | undefined {
+  /** Yields the events that came while a call was open, and that this attempt has not repeated yet. */
+  *before(
+    key: string,
+    open: ReadonlyMap<string, unknown>,
+    maySkipCalls: boolean,
+  ): Generator<Note, undefined> {
     const { since = Infinity, end } = this.calls.get(key) ?? {};
     const until = end?.position ?? this.entries.length;
     for (let position = Math.max(since, this.repeatedCount); position < until; position++) {
       const entry = this.entries[position] as Entry;
       const isSkipped = (maySkipCalls || this.optional.has(entry)) && !open.has(entry.note.call);
-      if (!entry.isRepeated && !isSkipped) return entry.note;
+      if (!entry.isRepeated && !isSkipped) yield entry.note;
     }
-    return undefined;
   }
 }
