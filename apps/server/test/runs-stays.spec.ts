@@ -155,6 +155,14 @@ describe('an idle run that has lost its worker', () => {
     expect(await next()).toMatchObject({ restart: true, events: [{}, {}, { data: 'late' }] });
   });
 
+  it('costs no attempt if a frozen worker takes it back, unless the next worker dies too', async () => {
+    await api.report(await api.staying('a'), { end: { type: 'hand_over' } });
+    for (const attempts of [1, 1, 2]) {
+      expect(await next('ear')).toMatchObject({ run: { attempts } });
+      await skip(3_600);
+    }
+  });
+
   it('waits again if its replay is declined', async () => {
     await api.report(await api.staying('a'), { end: { type: 'hand_over' } });
     await api.report(await next(), { end: { type: 'decline' } });

@@ -81,7 +81,8 @@ function start(threads: Threads, found: StoredRun, action: ClaimRuns): StoredRun
   const { owner, maxAttempts, retryDelayMs, timeoutMs } = action;
   const { tsMs, seq, hasBudget } = threads.commit;
   const run = withWorkedTime(found, tsMs);
-  const hasDied = run.status === 'running';
+  // The open claim of a frozen worker takes back its own idle run. That costs no attempt, unless it happens again.
+  const hasDied = run.status === 'running' && !run.stay?.was_asleep;
   const failures = run.count('failures') + (hasDied ? 1 : 0);
   const death = hasDied ? { failures, error: `the worker ${run.text('worker')} died or lost its lease` } : {};
   if (hasDied && run.recentFailures + 1 >= maxAttempts) return threads.finish(after(run, 'fail', death));
