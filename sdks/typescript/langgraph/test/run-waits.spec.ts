@@ -27,6 +27,7 @@ import {
   type Node,
   subgraph,
   THREAD,
+  until,
   work,
 } from './serving.js';
 import { client, emptySaver } from './threads.js';
@@ -224,9 +225,10 @@ it.each(Object.entries(TIMEOUTS))('a timeout ends work that hangs: %s', async (_
 
 it('the timeout of a task costs no attempt, and its question stays open', async () => {
   const body = vi.fn(ask);
-  const timedTask = task({ name: 'ask', timeout: 300 }, body);
+  // The answer must not race the timeout of the replay.
+  const timedTask: Work = () => task({ name: 'ask', timeout: body.mock.lastCall ? undefined : 300 }, body)();
   const { runs } = serve(60, compiled(chain(nodeOf(timedTask))));
   const run = await waiting(runs);
-  await setTimeout(600);
-  expect(await approve(runs, run)).toMatchObject({ output: 'true', attempts: 1 });
+  await until(() => body.mock.calls.length > 1);
+  expect(await approve(runs, run)).toMatchObject({ error: null, output: 'true', attempts: 1 });
 });
