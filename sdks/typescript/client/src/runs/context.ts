@@ -125,14 +125,12 @@ export interface RunContext<Input = unknown> {
   /**
    * Like `Promise.race`, but closes the waits that have lost. Pass the promises of this context, or functions for branches
    * with several steps. Such a branch gets `RunInterrupted` from its wait and from later calls. Effects and children run on.
+   *
+   * @typeParam Branch - The promises and functions that compete.
    */
-  readonly race: <const Branches extends readonly (PromiseLike<unknown> | (() => unknown))[]>(
-    branches: Branches,
-  ) => Promise<
-    {
-      [At in keyof Branches]: Awaited<Branches[At] extends () => infer Result ? Result : Branches[At]>;
-    }[number]
-  >;
+  readonly race: <Branch extends PromiseLike<unknown> | (() => unknown)>(
+    branches: readonly Branch[],
+  ) => Promise<Awaited<Branch extends () => infer Result ? Result : Branch>>;
   /** Calls a function that a shutdown or a suspension lets finish, as it does one of `once`. Its result is not stored. */
   readonly hold: <Result>(work: () => Result | Promise<Result>) => Promise<Result>;
   /** For frameworks: sets their hook. Call it at the start of the handler. */
