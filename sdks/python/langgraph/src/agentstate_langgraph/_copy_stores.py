@@ -180,7 +180,7 @@ class _AgentStateRecords(Records):
             draft.body[name] = utc(getattr(item, name)).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         if record.expires_at and record.ttl_minutes:
             draft.body["ttl_seconds"] = max(1, round(record.ttl_minutes * 60))
-        encoded = self._connection.run(vectors_of(self.store).encode(vectors))
+        encoded = self._connection.run(self.store._vectors.encode(vectors))
         self._connection.run(self.store._items.put(draft, encoded, record.minutes_left))
 
 
