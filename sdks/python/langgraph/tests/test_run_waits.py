@@ -17,7 +17,7 @@ from langchain_core.tools import tool
 from langgraph.func import entrypoint, task
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode
-from langgraph.types import RetryPolicy, TimeoutPolicy
+from langgraph.types import RetryPolicy, TimeoutPolicy, interrupt
 from serving import HELLO, WITH_CLIENTS, approve, chain, finish, until, working
 from waiting_tools import IN_BOTH_MODES, TIMEOUT_SECONDS
 
@@ -125,6 +125,26 @@ async def test_work_finishes_beside_a_wait(either, client, ns, shape, stay):
     async with staying(either, ns, SHAPES[shape](wait, work), stay) as runs:
         assert (await finish(runs, id="run")).error is None
     assert statuses == ["running"] * (2 if "one node" in shape and not stay else 1)
+
+
+@pytest.mark.parametrize("shape", ["nodes", "subgraph", "tasks"])
+async def test_interrupts_are_asked_and_continue_beside_a_wait(either, ns, shape):
+    answers = []
+
+    def wait():
+        current_run().ask("slow", "slow")
+
+    def approve_twice():
+        answers.append([interrupt("first"), interrupt("second")])
+
+    async with staying(either, ns, SHAPES[shape](wait, approve_twice)) as runs:
+        async for event in runs.events((await runs.send("t", HELLO, id="run")).id):
+            if event.type == "waiting" and event.data["data"] != "slow":
+                await runs.answer("run", event.data["id"], event.data["data"])
+            if event.type == "waiting" and event.data["data"] == "second":
+                await asyncio.to_thread(until, lambda: answers)
+                await runs.answer("run", "slow", True)
+    assert (event.data["status"], answers) == ("done", [["first", "second"]])
 
 
 async def test_a_finished_node_is_stored_although_a_waiting_one_exhausts_max_concurrency(either, ns):

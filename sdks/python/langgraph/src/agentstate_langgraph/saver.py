@@ -407,10 +407,10 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             for index, (channel, value) in enumerate(writes)
         ]
         self._written.add(scope.thread_id, checkpoint_id, task, writes)
-        if self._observer:
-            self._observer.on_writes(writes)
         fields = summary_fields_of_writes(checkpoint_id, task["task_id"], writes)
         await self._checkpoints.put_writes(scope, checkpoint_id, task, serialized, fields)
+        if self._observer:
+            self._observer.on_writes_stored(writes)
 
     def delete_thread(self, thread_id: str) -> None:
         """Deletes all checkpoints, values and writes of a thread, and ends its runs. After a failure, call it again."""

@@ -19,6 +19,7 @@ from .._readable_fields import texts_of
 from ..saver import AgentStateSaver
 from .checkpoints import RunCheckpoints
 from .closing import close_turn, messages_in
+from .early_questions import EarlyQuestions
 from .output import Output
 from .position import Position, is_edit, own_position, position_of
 from .steps import RUN, Steps
@@ -53,7 +54,9 @@ class Attempt:
             exempt_waiting_threads()
         STORED_GRAPHS.set(self._checkpoints.graphs)
         # A stopped worker waits for this block, which `Steps` ends after the next stored step.
-        with Section.of_attempt():
+        with Section.of_attempt() as section:
+            self._early_questions = EarlyQuestions(self._thread, section)
+            self._steps.on_interrupts = self._early_questions.add
             try:
                 return await self._advance(config or {}, context)
             except BaseException:
@@ -74,6 +77,7 @@ class Attempt:
         commands, fork = [input], position.fork if position else {}
         while True:
             interrupts, values = await self._stream(commands[-1], config, context, fork)
+            self._early_questions.take()
             if not interrupts:
                 return self._output_of(values)
             position = await position_of(thread, await thread.state())

@@ -1,12 +1,14 @@
 """Follows the steps that a graph stores, and stops the graph between two of them when its attempt must end."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from agentstate import AsyncRunContext, RunContext, RunFailed
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import CheckpointTuple
+from langgraph.checkpoint.serde.types import INTERRUPT
 from langgraph.runtime import RunControl
+from langgraph.types import Interrupt
 
 from .internals import RETURN, start_idle_subgraph
 
@@ -20,6 +22,7 @@ class Steps:
         self.control = RunControl()
         self.number = -1
         """The number of the root graph's current step."""
+        self.on_interrupts: Callable[[Sequence[Interrupt]], None] = lambda _: None
         self._run = run
         self._first: int | None = None
         self._exceeded_limit: int | None = None
@@ -55,7 +58,9 @@ class Steps:
             if self._run.is_ending or self._exceeded_limit:
                 self.control.request_drain()
 
-    def on_writes(self, writes: Sequence[tuple[str, Any]]) -> None:
+    def on_writes_stored(self, writes: Sequence[tuple[str, Any]]) -> None:
         # All tasks of an entrypoint belong to one step.
         if any(channel == RETURN for channel, _ in writes):
             self._run.progressed()
+        if interrupts := dict(writes).get(INTERRUPT):
+            self.on_interrupts(interrupts)
