@@ -150,6 +150,7 @@ class Attempt(agents.RunHooks[Any]):
             # An input guardrail may still wait, and a replay from the checkpoint would skip it.
             if self._step == 0 and (section := Section.current()):
                 await section.until_worked(0)
+            self._raise_if_tripped()
             await self._checkpoint(state=self._state())
         self._raise_if_ending()
         await self._hooks.on_llm_start(*arguments, **named)
@@ -157,6 +158,7 @@ class Attempt(agents.RunHooks[Any]):
 
     async def on_llm_end(self, context: Any, agent: agents.Agent[Any], response: agents.ModelResponse) -> None:
         self.is_in_model_call, self._has_advanced = False, True
+        self._raise_if_tripped()
         raw = await self._responses.get()
         await self._hooks.on_llm_end(context, agent, response)
         if "response" in self._progress.fields:
@@ -178,6 +180,12 @@ class Attempt(agents.RunHooks[Any]):
                 await self._progress.save({f"result/{call.call_id}": finished, "context": _json_of(self._context)})
                 self._turn_saver.save_if_waiting()
         await self._hooks.on_tool_end(context, agent, tool, result)
+
+    def _raise_if_tripped(self) -> None:
+        """Version 0.23 of the SDK continues after a tripped input guardrail, but delivers no more events."""
+        for result in self._result.input_guardrail_results:
+            if result.output.tripwire_triggered:
+                raise agents.InputGuardrailTripwireTriggered(result)
 
     def _raise_if_ending(self) -> None:
         if self._run.is_ending:
