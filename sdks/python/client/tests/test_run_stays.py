@@ -282,3 +282,46 @@ def test_waiting_handlers_share_one_slot_and_the_oldest_makes_room(url):
             assert ([runs.wait(id).output for id in "abc"], evicted[0]) == (["a", "b", "c"], "a")
         finally:
             stop.set()
+
+
+def test_a_hold_during_a_shutdown_closes_no_resource_of_a_running_effect(url):
+    log = []
+
+    async def main():
+        paying, entered = asyncio.Event(), asyncio.Event()
+
+        async def pay(key):
+            paying.set()
+            await entered.wait()
+            log.append("paid")
+
+        async def handle(run):
+            payment = asyncio.ensure_future(run.once("pay", pay))
+            try:
+                await asyncio.to_thread(until, "the shutdown", lambda: run.is_ending)
+                with run.hold():
+                    entered.set()
+                await payment
+            finally:
+                log.append("closed")
+
+        async with serving(url, handle) as runs:
+            await runs.send("thread", None)
+            await paying.wait()
+
+    asyncio.run(main())
+    assert log == ["paid", "closed"]
+
+
+def test_a_timeout_between_a_delivery_and_its_task_recurs_in_a_replay(url):
+    async def handle(run):
+        card = asyncio.ensure_future(run.once("card", len))
+        await asyncio.wait({card}, timeout=0.1 if run.answers else 0)
+        # Only the driver shows that iteration of the loop.
+        while run._attempt.driver.pending and not run.answers:  # noqa: ASYNC110
+            await asyncio.sleep(0)
+        was_late = card.cancel()
+        await asyncio.wait({card})
+        return [was_late, await run.ask("ok")]
+
+    assert finished(url, handle, suspend_after_seconds=0)[0].output == [True, False]

@@ -15,12 +15,19 @@ from serving import finished
 import agentstate
 
 
-def test_a_blocked_event_loop_keeps_its_leases(url):
+def test_a_blocked_event_loop_keeps_its_leases_and_its_token_function(url):
+    threads = set()
+
+    def token():
+        threads.add(threading.current_thread())
+        return "made-up"
+
     async def handle(run):
         expiries = set()
         until("renewals for longer than the lease", lambda: expiries.add(run.lease.expires_at) or len(expiries) > 4)
 
-    assert finished(url, handle, ttl_seconds=2, max_attempts=1)[0].status == "done"
+    assert finished(url, handle, ttl_seconds=2, max_attempts=1, token=token)[0].status == "done"
+    assert threads == {threading.main_thread()}
 
 
 @pytest.mark.parametrize("thread", [True, False])

@@ -33,8 +33,8 @@ class _Layers:
         self.settings = settings
         self.session = session
         self.runtime = chains.runtime
-        self.is_borrowed = chains.is_borrowed
-        """The program has passed its own HTTP client, which works in only one process and event loop."""
+        self.has_custom_http = chains.has_custom_http
+        """The program provides the HTTP client, whose connections or hooks may be bound to its event loop."""
         support = Support()
         self._chains = chains
         self._retries = Retries(settings, chains, support.learn)

@@ -326,6 +326,7 @@ class Settings:
     follow_leader: bool
     max_response_bytes: int
     share_requests: bool
+    has_token_function: bool = False
 
 
 def settings_of(
@@ -352,6 +353,7 @@ def settings_of(
         follow_leader=follow_leader,
         max_response_bytes=max_response_bytes,
         share_requests=share_requests,
+        has_token_function=callable(token),
     )
 
 

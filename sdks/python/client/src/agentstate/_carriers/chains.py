@@ -87,7 +87,7 @@ class Chains(ABC):
         self.instrumentation = Instrumentation(is_async=isinstance(runtime, Asyncio))
         self._new_chain = partial(_Chain, http, runtime, timeout)
         self._borrowed = None if http is None or callable(http) else self._new_chain()
-        self.is_borrowed = self._borrowed is not None
+        self.has_custom_http = http is not None
 
     async def handle_request(self, attempt: Attempt) -> Answer:
         chain = await self._chain()

@@ -169,7 +169,9 @@ class Driver:
             self.raise_if_interrupted()
             call = Pending(self.next_id(), None, self.scopes.current)
             parent = self.scopes.parent or next(iter(self.scopes.possible_parents), None)
-            is_refused = self.is_closed or (self.is_ending and parent is None)
+            # An error would close the handler's resources while other work uses them.
+            is_working = self._machine is not None and self._machine.is_working
+            is_refused = self.is_closed or (self.is_ending and parent is None and not is_working)
             if may_block:
                 self.pending[call.id] = call
             self.send(Hold(call.id, parent, is_started=not may_block and not is_refused))

@@ -6,10 +6,12 @@ No handler can block it, or occupy its default executor.
 from __future__ import annotations
 
 import asyncio
+import contextvars
 from collections.abc import Coroutine
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
+from .._retries.token_source import PROGRAM_LOOP
 from ._jobs import Flag, start_thread
 
 Value = TypeVar("Value")
@@ -25,7 +27,9 @@ class LeaseLoop:
         start_thread(self._run)
 
     async def run(self, work: Coroutine[Any, Any, Value]) -> Value:
-        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self._loop.result()))
+        context = contextvars.copy_context()
+        context.run(PROGRAM_LOOP.set, asyncio.get_running_loop())
+        return await asyncio.wrap_future(context.run(asyncio.run_coroutine_threadsafe, work, self._loop.result()))
 
     async def close(self, seconds: float) -> None:
         """Ends the renewals, and waits until the connections are closed."""

@@ -86,7 +86,7 @@ class Worker:
         self._is_watching = False
         self._sentinel = asyncio.Future[None]() if routes.is_async else None
         """A task waits for it, so it is cancelled before any task can react to the cancellation of all."""
-        self._lease_loop = LeaseLoop() if routes.is_async and not routes.transport.is_borrowed else None
+        self._lease_loop = LeaseLoop() if routes.is_async and not routes.transport.has_custom_http else None
 
     async def serve(self, is_stopped: Callable[[], bool] | None = None) -> None:
         """Serves until it is cancelled, or ``is_stopped`` returns true."""

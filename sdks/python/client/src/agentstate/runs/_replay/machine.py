@@ -77,6 +77,10 @@ class ReplayMachine:
         return self._closing is not None
 
     @property
+    def is_working(self) -> bool:
+        return self._calls.work.is_under_way
+
+    @property
     def is_held_up(self) -> bool:
         """Whether a caller waits only for ``settled``, to get its outcome or a slot."""
         needs_slot = self._status == "resting" and (bool(self._unstarted_holds) or any(self._calls.startable()))
