@@ -146,6 +146,12 @@
       - cancel 1; end causes=[] mayBeTimeout=true; finish 1 => abort 1; start 1; close suspension true
     - - outcome question ok; call 1 question ok => deliver 1
 
+- name: a timeout of a working function fails the attempt, although a sleep is open
+  attempts:
+    - - call 1 once a; call 2 sleep deadline; finish 2 => start 1; start 2
+      - cancel 1; cancel 2; end causes=[] mayBeTimeout=true => keep 1 true; abort 2
+      - finish 1 once a => drop 1; close result
+
 - name: a timeout within a function of once leaves its wait open, whether or not it cancels that
   attempts:
     - - call 1 once a; call 2 question ok parent=1 lane="a"; finish 2 => start 1; start 2; rest; timer 60000

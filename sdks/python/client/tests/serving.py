@@ -13,7 +13,7 @@ import agentstate
 async def serving(url, handle, namespace=None, token=None, **options):
     async with agentstate.AsyncClient(url, token=token) as client:
         runs = client.runs(namespace or uuid.uuid4().hex)
-        worker = asyncio.create_task(runs.serve(handle, retry_delay=0, on_error=print, **options))
+        worker = asyncio.create_task(runs.serve(handle, on_error=print, **{"retry_delay": 0, **options}))
         try:
             yield runs
         finally:

@@ -6,14 +6,16 @@ import asyncio
 import gc
 import threading
 import uuid
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import contextmanager, suppress
+from unittest import mock
 
 import pytest
 from nodes import until
 from serving import finished, serving
 
 import agentstate
+from agentstate.runs._turn import Turn
 
 DAY = 86_400
 
@@ -325,3 +327,101 @@ def test_a_timeout_between_a_delivery_and_its_task_recurs_in_a_replay(url):
         return [was_late, await run.ask("ok")]
 
     assert finished(url, handle, suspend_after_seconds=0)[0].output == [True, False]
+
+
+def test_an_effect_can_answer_the_question_that_was_asked_before_it(url, stay):
+    async def handle(run):
+        async def answer(key):
+            await runs.answer(run.id, "ok", "yes")
+
+        async with agentstate.AsyncClient(url) as client:
+            runs = client.runs(run.namespace)
+            return await asyncio.gather(run.ask("ok"), run.once("mail", answer))
+
+    assert finished(url, handle, max_attempts=1)[0].output == ["yes", None]
+
+
+def test_an_error_is_retried_although_it_has_released_a_semaphore(url):
+    async def handle(run):
+        limit = asyncio.Semaphore()
+
+        async def step(name):
+            async with limit:
+                return await run.once(name, lambda key: 1 / (run.attempt - (name == "a")))
+
+        return await asyncio.gather(step("a"), step("b"))
+
+    run, _ = finished(url, handle)
+    assert (run.status, run.attempts) == ("done", 2)
+
+
+def test_a_handler_that_fails_after_a_race_makes_no_progress(url):
+    async def handle(run):
+        await run.race(run.sleep("deadline", DAY), run.ask("cancel"), run.once("work", len))
+        raise ValueError
+
+    assert finished(url, handle, max_attempts=2)[0].status == "failed"
+
+
+def test_a_stopped_blocking_worker_does_not_claim_its_staying_run_again(url):
+    stop = threading.Event()
+    with (
+        agentstate.Client(url) as client,
+        mock.patch.object(Turn, "take", autospec=True, side_effect=Turn.take) as take,
+    ):
+        runs = client.runs(uuid.uuid4().hex)
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(runs.serve, lambda run: run.ask("ok"), stop=stop, concurrency=2)
+            run = runs.wait(runs.send("thread", None).id)
+            stop.set()
+        assert (runs.get(run.id).status, take.call_count) == ("waiting", 1)
+
+
+def test_the_first_result_of_a_pool_is_the_same_in_a_replay(url):
+    def steps(run):
+        decided, called = threading.Event(), threading.Barrier(4)
+
+        def step(name):
+            def work(key):
+                called.wait()
+                return name if name == "d" else decided.wait()
+
+            return run.once(name, work)
+
+        with ThreadPoolExecutor(4) as pool:
+            first = next(as_completed([pool.submit(step, name) for name in "abcd"])).result()
+            decided.set()
+        return [first, run.ask("ok")]
+
+    assert finished(url, lambda run: asyncio.to_thread(steps, run), suspend_after_seconds=0)[0].output == ["d", False]
+
+
+def test_a_replay_that_finishes_a_cancelled_hold_fails_the_run(url):
+    async def handle(run):
+        async def read():
+            with run.hold():
+                await asyncio.sleep(0 if run.answers else 600)
+
+        try:
+            await asyncio.wait_for(read(), 600 if run.answers else 0.01)
+        except asyncio.TimeoutError:
+            await run.once("fallback", len)
+        await run.ask("ok")
+
+    assert 'once "fallback"' in finished(url, handle, suspend_after_seconds=0)[0].error
+
+
+def test_a_question_that_an_error_has_cancelled_is_open_until_the_retry(url):
+    async def main():
+        async def handle(run):
+            asking = asyncio.ensure_future(run.ask("ok"))
+            await runs.wait(run.id)
+            asking.cancel()
+            await read_until(runs, run.id, lambda stored: not stored.questions)
+            raise ConnectionError
+
+        async with serving(url, handle, retry_delay=300) as runs:
+            run = await read_until(runs, (await runs.send("thread", None)).id, lambda stored: stored.error)
+            await runs.answer(run.id, "ok", True)
+
+    asyncio.run(main())

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 from urllib.parse import urljoin, urlsplit
 
+from ._concurrency.waits import Wait
 from .errors import (
     AgentStateError,
     ApiError,
@@ -88,6 +89,8 @@ class Request(NamedTuple):
     """Only the renewal of a lease, and the end of a wait for a run, have one."""
     on_timeout: Callable[[], object] | None = None
     """Called when an attempt is abandoned. Its node may still execute it."""
+    abort: Wait | None = None
+    """Lets another thread end a blocking request. It then raises the ``CancelledError`` of ``concurrent.futures``."""
 
 
 class Answer(NamedTuple):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
+from concurrent.futures import CancelledError
 from functools import partial
 
 import httpx2
@@ -110,6 +111,9 @@ class Retries:
         max_bytes = self._settings.max_response_bytes + (_SHARED_RESPONSE_BYTES if delivery else 0)
 
         def deliver(wait: Wait | None) -> Awaitable[Answer]:
+            if request.abort:
+                wait = wait or Wait()
+                request.abort.on_end(wait.end)
             return carrier.handle_request(Attempt(request, url, path, headers, max_bytes, timeout, wait))
 
         while True:
@@ -120,12 +124,18 @@ class Retries:
                 return self._accept(endpoint, request, response)
             except AgentStateError as error:
                 raise_if_from_signal(error.__cause__)
+                if request.abort and request.abort.is_ended:
+                    raise CancelledError from error
                 if delivery and isinstance(error.__cause__, ConnectionRefusedError):
                     delivery.unknown_attempts -= 1
                 if request.on_timeout and isinstance(error, TimeoutError):
                     request.on_timeout()
                 self._record_failure(url, error)
                 path = next_path(endpoint, request, path, error)
+            finally:
+                if request.abort:
+                    # The connection may serve other requests from here on.
+                    request.abort.on_end(lambda: None)
 
     def _record_failure(self, url: str, error: AgentStateError) -> None:
         # After 504, the node may be cut off from its cluster.

@@ -5,6 +5,7 @@ A method that can wait takes ``is_async``, because a plain function can also cal
 
 from __future__ import annotations
 
+import asyncio
 import json
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
@@ -25,7 +26,7 @@ from ._journal import Journal
 from ._outbox import Item, Outbox, Reports, is_refused_content
 from ._output import Output
 from ._parts import Parts
-from ._replay.messages import Abort, Action, Close, Deliver, Drop, End, Keep, Start, TakeNote
+from ._replay.messages import ROOT_LANE, Abort, Action, Close, Deliver, Drop, End, Keep, Start, TakeNote
 from ._routes import ClaimedRun, Outcomes
 from ._run import RunEvent
 from ._scopes import Scope
@@ -35,6 +36,8 @@ from ._stored_errors import causes_of
 from ._waits import Waits
 
 LOG = logging.getLogger("agentstate")
+# A loop that catches its interruptions would block the event loop. After so many calls, it gets no response.
+_LATE_CALLS = 1_000
 
 
 class WorkerParts(NamedTuple):
@@ -45,6 +48,8 @@ class WorkerParts(NamedTuple):
     settings: DriverSettings
     listen: Callable[[], None]
     """Starts the watch of outcomes. A worker whose handlers never wait needs none."""
+    claims_ended: Callable[[], Awaitable[None]]
+    """Returns when a stopping worker has no claim left that could take a run back."""
 
 
 class Attempt:
@@ -71,11 +76,13 @@ class Attempt:
             self.lock,
             outbox.timers.loop,
         )
-        self.effects = Effects(self.parts, overtaken)
         self.waits = Waits(self.parts, worker.listen)
         self.unawaited: dict[object, str] = {}
         """The calls that have had no effect yet, with their descriptions."""
         self._stay = Stay(self.parts, self.waits, worker.slots)
+        self.effects = Effects(self.parts, overtaken, self._stay.publish_questions)
+        self._claims_ended = worker.claims_ended
+        self._late_calls = 0
         self._early_outcomes: list[Outcomes] = []
         """The outcomes that have arrived before the journal was complete."""
         self._result: Any = None
@@ -96,7 +103,9 @@ class Attempt:
             page = await self.routes.journal(self.claimed.run.id, page["next"])
         self.output.begin(messages, self.claimed, self.journal.notes)
         with self.lock:
-            self.driver.begin(self.journal.order_notes)
+            notes = self.journal.order_notes
+            self.callers.root_calls = {note["call"] for note in notes if note["lane"] == ROOT_LANE}
+            self.driver.begin(notes)
             self.effects.begin()
             self.waits.begin()
             for outcomes in self._early_outcomes:
@@ -108,6 +117,12 @@ class Attempt:
             self._early_outcomes.append(outcomes)
         else:
             self.waits.receive(outcomes)
+
+    def is_spinning(self) -> bool:
+        """Counts a call of the handler."""
+        if self.driver.reason:
+            self._late_calls += 1
+        return self._late_calls > _LATE_CALLS
 
     def captured(self, value: Any) -> Any:
         """Returns a copy, as the server would return it."""
@@ -128,6 +143,7 @@ class Attempt:
             self.reports.raise_if_incomplete()
             if driver.pending:
                 driver.send("output")
+                self.callers.note_activity()
             try:
                 if self.output.is_repeated(data, effects):
                     return None
@@ -141,7 +157,7 @@ class Attempt:
 
     async def committed(self, commit: Awaitable[None]) -> None:
         """A branch that waits for a commit keeps its handler from becoming idle."""
-        with nullcontext() if self._stay.is_resting or self.driver.is_ending else self.driver.working():
+        with nullcontext() if self._stay.is_resting or self.driver.is_ending else self.driver.working(is_commit=True):
             await commit
 
     async def flush(self, is_async: bool) -> None:
@@ -149,10 +165,15 @@ class Attempt:
 
     @contextmanager
     def hold(self) -> Iterator[None]:
+        with self.lock:
+            self.callers.note_activity()
         id = complete(self.driver.enter_hold(may_block=not has_running_loop()))
         try:
             with self.driver.scopes.within(Scope(id)):
                 yield
+        except asyncio.CancelledError:
+            self.callers.note_cancelled_hold()
+            raise
         finally:
             self.driver.finish(id)
 
@@ -218,7 +239,11 @@ class Attempt:
         # Without its notes, the next attempt could take another path.
         with self.lock:
             saving = [] if end["type"] in ("done", "fail") else self.journal.save()
+            if end["type"] == "retry":
+                saving += self._stay.reopen_questions()
         await self.reports.stored(self.routes.is_async, *saving)
+        if end["type"] == "hand_over":
+            await self._claims_ended()
         await self.reports.stored(self.routes.is_async, self.reports.end(end))
 
     def warn(self, text: str) -> None:
@@ -234,6 +259,8 @@ class Attempt:
                 self.waits.end(action.id)
             case TakeNote():
                 self.journal.add_note(action.note)
+                if action.note["type"] == "revoke":
+                    self.waits.revoked.add(action.note["call"].partition("\n")[0])
             case Keep():
                 self.effects.keep_error(action.id, action.is_tentative)
             case Drop():

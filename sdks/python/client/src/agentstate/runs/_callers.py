@@ -10,10 +10,9 @@ from contextlib import AbstractContextManager, nullcontext
 from weakref import WeakKeyDictionary
 
 from ._driver import Driver
-from ._replay.machine import ROOT_LANE
-from ._replay.messages import CallEvent, CallKind, Rule
+from ._replay.messages import ROOT_LANE, Activity, CallEvent, CallKind, Rule
 from ._run import RunTask
-from ._scopes import HAS_CONTEXT
+from ._stored_errors import causes_of
 
 _MAIN_BRANCH = 0
 # A thread without the context may belong to a function of ``once``, so a replay can skip any of its calls.
@@ -28,12 +27,15 @@ class Callers:
         """A framework continues from a stored step."""
         self.errors: dict[CallEvent, BaseException] = {}
         """The errors that calls of ``once`` have raised."""
+        self.root_calls: set[str] = set()
+        """The calls that earlier attempts have noted in the lane of the handler."""
+        self._cancelled_lanes: set[str] = set()
         self._driver = driver
         self._branches = WeakKeyDictionary[object, int]()
 
     def lane_of(self, task: RunTask | None) -> str:
         effects = self._driver.scopes.effects
-        outermost = ROOT_LANE if HAS_CONTEXT.get() else _STRAY_LANE
+        outermost = _STRAY_LANE if not effects and self._driver.scopes.may_be_in_effect else ROOT_LANE
         path = effects[-1].path if effects else outermost
         return f"{path}/{task.id}" if task else path
 
@@ -42,6 +44,11 @@ class Callers:
         driver = self._driver
         id = driver.next_id()
         lane = self.lane_of(task)
+        if lane == _STRAY_LANE and f"{kind} {name}" in self.root_calls:
+            lane = ROOT_LANE
+        # A replay runs a cancelled block again, and may finish it. It must not have the effects of both paths.
+        is_required = lane in self._cancelled_lanes and kind in ("once", "child")
+        self._cancelled_lanes.discard(lane)
         may_skip_calls = lane == _STRAY_LANE or (self.is_resumed and lane == ROOT_LANE)
         rule: Rule | None = "resumed" if may_skip_calls else None
         return CallEvent(
@@ -50,18 +57,30 @@ class Callers:
             name=name,
             place=place,
             lane=lane,
-            rule="tool" if task and task.is_tool else rule,
+            rule="tool" if is_required or (task and task.is_tool) else rule,
             parent=driver.scopes.parent,
             possible_parents=driver.scopes.possible_parents,
             branch=self._branch_of(is_async, id),
-            is_in_thread=not is_async or threading.get_ident() != driver.main_thread,
         )
 
+    def note_activity(self) -> None:
+        """The caller holds the lock."""
+        if self._driver.pending and not self.is_resumed:
+            self._driver.send(Activity(self.lane_of(self.task_of()), self._driver.current_batch()))
+
+    def note_cancelled_hold(self) -> None:
+        """A framework cancels its own blocks, and stores its path in a checkpoint."""
+        if not self.is_resumed:
+            self._cancelled_lanes.add(self.lane_of(self.task_of()))
+
     def _branch_of(self, is_async: bool, id: int) -> int | None:
+        # An ``except`` or a ``finally`` continues the branch of its error, also in another task.
+        caught = sys.exc_info()[1]
+        causes = [] if caught is None else causes_of(caught)
+        for call, error in reversed(self.errors.items()) if causes else ():
+            if any(error is cause for cause in causes):
+                return call.branch
         if is_async:
             return self._branches.setdefault(asyncio.current_task(), id)
-        if threading.get_ident() == self._driver.main_thread:
-            return _MAIN_BRANCH
-        # A pool uses a thread for many branches, so only an ``except`` or a ``finally`` proves that one continues.
-        caught = sys.exc_info()[1]
-        return next((call.branch for call, error in self.errors.items() if error is caught), id)
+        # A pool uses each thread for many branches.
+        return _MAIN_BRANCH if threading.get_ident() == self._driver.main_thread else id

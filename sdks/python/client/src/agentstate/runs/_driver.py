@@ -29,7 +29,7 @@ _REASONS: dict[Reason, str] = {
     "lost": "has lost its lease",
     "ended": "has ended this attempt",
 }
-_LOST_RACE = "this branch has lost a race"
+_LOST_RACE = "this branch has lost a race, which has closed its waits; to wait again, repeat the call"
 
 
 class DriverSettings(NamedTuple):
@@ -47,6 +47,7 @@ class Pending:
     event: CallEvent | None
     scopes: Sequence[Scope]
     has_context: bool = field(default_factory=HAS_CONTEXT.get)
+    thread: int = field(default_factory=threading.get_ident)
     changed: Flag = field(default_factory=Flag)
     is_started: bool = False
     place: str | None = None
@@ -90,9 +91,9 @@ class Driver:
         self._must_settle = False
         self._batch = 0
         self._is_batch_open = False
-        self._racer: Sequence[Scope] = ()
-        """The branches of a thread that has got an outcome, and may be about to win its race."""
-        self._unreported_work: set[int] = set()
+        self._racer: int | None = None
+        """A thread that has got an outcome, and may be about to win a race. The next outcome waits for its reaction."""
+        self._unreported_work: dict[int, Hold] = {}
 
     @property
     def has_begun(self) -> bool:
@@ -131,14 +132,14 @@ class Driver:
     def open(self, *events: CallEvent) -> list[Pending]:
         """The caller holds the lock. A call after the close stays pending until the interruption."""
         scopes = self.scopes.current
-        batch = self._current_batch()
+        batch = self.current_batch()
         for event in events:
             event.batch = batch
         calls = [Pending(event.id, event, scopes) for event in events]
         self.pending.update((call.id, call) for call in calls)
-        if any(scope in self._racer for scope in scopes):
-            self._racer = ()
-        work = [Hold(id, is_started=True) for id in self._unreported_work]
+        if threading.get_ident() in (self._racer, self.main_thread):
+            self._racer = None
+        work = [*self._unreported_work.values()]
         self._unreported_work.clear()
         self._settling.expect_tasks()
         self._expect_caller()
@@ -188,21 +189,20 @@ class Driver:
             self.send(Finish(id))
 
     @contextmanager
-    def working(self) -> Iterator[None]:
+    def working(self, *, is_commit: bool = False) -> Iterator[None]:
         """Keeps the handler from becoming idle. That needs no event unless a call is open, which most output lacks."""
         with self._lock:
             id = self.next_id()
+            hold = Hold(id, is_started=True, is_commit=is_commit)
             if self.pending:
-                self.send(Hold(id, is_started=True))
+                self.send(hold)
             else:
-                self._unreported_work.add(id)
+                self._unreported_work[id] = hold
         try:
             yield
         finally:
             with self._lock:
-                if id in self._unreported_work:
-                    self._unreported_work.remove(id)
-                else:
+                if not self._unreported_work.pop(id, None):
                     self.finish(id)
 
     def close_branches(self, losers: Sequence[Branch]) -> None:
@@ -215,7 +215,7 @@ class Driver:
             for call in lost:
                 call.has_lost = True
                 call.changed.set()
-            self._racer = ()
+            self._racer = None
             self.cancel(lost)
 
     def raise_if_lost_race(self, is_wait: bool) -> None:
@@ -289,14 +289,17 @@ class Driver:
         error = RunInterrupted(text or f"run {self._claimed.run.id!r} {_REASONS[self.reason or 'ended']}")
         return ignore_if_unretrieved(error, self._outbox.timers.loop)
 
-    def _current_batch(self) -> int:
+    def current_batch(self) -> int:
         """The calls of one iteration of the event loop share a batch. Each call of a thread has its own."""
-        is_in_loop = self._outbox.timers.loop is not None and threading.get_ident() == self.main_thread
+        is_in_loop = self._is_loop(threading.get_ident())
         if not (is_in_loop and self._is_batch_open):
             self._batch += 1
             self._is_batch_open = is_in_loop
             self._outbox.timers.call_soon(self._close_batch)
         return self._batch
+
+    def _is_loop(self, thread: int) -> bool:
+        return self._outbox.timers.loop is not None and thread == self.main_thread
 
     def _close_batch(self) -> None:
         self._is_batch_open = False
@@ -317,7 +320,7 @@ class Driver:
         if self._settling.has_busy_threads and (self._racer or not machine.is_held_up):
             return None
         self._must_settle = False
-        self._racer = ()
+        self._racer = None
         return "settled"
 
     def _step(self, machine: ReplayMachine, event: Event) -> None:
@@ -342,15 +345,20 @@ class Driver:
             case Deliver() if call := self.pending.pop(action.id, None):
                 call.place = action.place
                 call.changed.set()
-                if call.event and call.event.is_in_thread and (self.pending or self.is_ending):
+                if not self._is_loop(call.thread) and (self.pending or self.is_ending):
                     self._settling.expect_threads()
-                    self._racer = [scope for scope in call.scopes if scope.branch]
+                    self._racer = call.thread if self._may_race(call) else None
             case Timer():
                 self._timer.set(action.ms / 1_000)
             case Close():
                 self.closing = action
                 self._close()
         self._on_action(action)
+
+    def _may_race(self, call: Pending) -> bool:
+        """Stored outcomes would otherwise reach their threads together, however far apart they were at first."""
+        is_blocked = any(other.thread == call.thread for other in self.pending.values())
+        return not is_blocked and (not call.is_started or any(scope.branch for scope in call.scopes))
 
     def _close(self) -> None:
         self._timer.clear()

@@ -9,7 +9,7 @@ import json
 import math
 import time
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -19,6 +19,7 @@ from ._driver import Pending
 from ._fallbacks.overtaken_results import OvertakenResults
 from ._jobs import start_task
 from ._journal import Result, hints_of, place_of
+from ._outbox import Item
 from ._parts import Parts
 from ._replay.messages import CallEvent, ErrorState, Finish, Outcome, Repeat
 from ._run import RunTask
@@ -56,11 +57,12 @@ def _cancelled_after(result: Result | None) -> float | None:
 
 
 class Effects:
-    def __init__(self, parts: Parts, overtaken: OvertakenResults) -> None:
+    def __init__(self, parts: Parts, overtaken: OvertakenResults, before_effect: Callable[[], list[Item]]) -> None:
         self.has_late_result = False
         """A result was stored after the close, so its caller has not continued."""
         self._parts = parts
         self._overtaken = overtaken
+        self._before_effect = before_effect
         self._calls: dict[int, _Call] = {}
         """The calls that have not returned a value."""
         self._counts = Counter[str]()
@@ -202,7 +204,7 @@ class Effects:
             if parts.driver.is_closed:
                 return Finish(call.event.id)
             self._called.add(step.name)
-            saving = parts.journal.save()
+            saving = [*self._before_effect(), *parts.journal.save()]
         await parts.reports.stored(is_async, *saving)
         if not step.repeat:
             await self._store(is_async, {"name": step.name})
@@ -282,7 +284,9 @@ class Effects:
 
         def on_missing(missing: str) -> BaseException:
             problem = f"step {call.step.name!r} has failed in an earlier attempt, and {missing} can't be rebuilt"
-            advice = "pass its class in the option errors, or catch it within the function and return a JSON value"
+            advice = (
+                "catch it within the function and return a JSON value, or pass a missing class in the option errors"
+            )
             with self._parts.lock:
                 if driver.is_closed:
                     return LookupError(problem)

@@ -53,6 +53,8 @@ class Questions:
                 questions.append({"id": id})
             else:
                 self.announced.add(id)
+                if not self.known[id].get("repeats"):
+                    self._parts.journal.note_news()
                 self._parts.output.add_question(id, self.known[id]["data"])
                 questions.append(self.known[id])
         return questions
@@ -72,7 +74,5 @@ class Questions:
             if repeats > _REPEATS:
                 raise self._parts.driver.fail(RunFailed(f"{change}, {repeats} times in a row; {advice}"))
             self._parts.warn(f"{change}, so it is asked again as {id!r}; {advice}")
-        else:
-            self._parts.journal.note_news()
         self.known[id] = asked if id == name else {**asked, "id": id, "name": name, "repeats": repeats}
         return self.known[id]

@@ -50,6 +50,8 @@ async def race(is_async: bool, parts: Parts, competitors: Sequence[Competitor]) 
         first.cancel()
         for job in jobs:
             job.cancel()
+        for job in jobs:
+            await job.ended.wait(is_async)
         raise
     # A task has begun outside its branch, so only its cancellation closes its waits.
     for competitor in competitors:

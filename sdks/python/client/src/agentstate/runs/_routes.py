@@ -13,6 +13,7 @@ from .._answers import Answer, Request, Urgency
 from .._calls import json_of, ns_path, random_name
 from .._concurrency.alarms import Alarms
 from .._concurrency.runtimes import result_of
+from .._concurrency.waits import Wait
 from .._retries.attempts import backoff, is_transient
 from .._transport import AsyncTransport, Transport
 from ..errors import ConfigurationError, ConnectionError, ProtocolError, UnknownRouteError, WaitTimeoutError
@@ -168,11 +169,15 @@ class Routes:
                     raise
             await self.transport.runtime.sleep(backoff(failures := failures + 1, self.reconnects))
 
-    async def claim(self, fields: Mapping[str, Any], listener: str, alarms: Alarms) -> Sequence[ClaimedRun]:
+    async def claim(
+        self, fields: Mapping[str, Any], listener: str, alarms: Alarms, abort: Wait | None
+    ) -> Sequence[ClaimedRun]:
         requested, timeouts = time.monotonic(), list[None]()
         request = self._write("/claim", json_of({**fields, "wait_seconds": _WAIT_SECONDS}))
         request.headers["run-listener"] = listener
-        response = await self._send(request._replace(wait=_WAIT_SECONDS, on_timeout=lambda: timeouts.append(None)))
+        response = await self._send(
+            request._replace(wait=_WAIT_SECONDS, abort=abort, on_timeout=lambda: timeouts.append(None))
+        )
         claimed = []
         for one in [] if response.status == 204 else _parsed(response.content, list):
             run, record = Run.model_validate(one["run"]), LeaseRecord.model_validate(one["lease"])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -12,6 +13,11 @@ from ._jobs import Flag
 
 HAS_CONTEXT = ContextVar("agentstate.has_context", default=False)
 """False in a thread that has lost the handler's context, such as one of an executor."""
+
+
+def _pool_name() -> str:
+    """An executor names its threads with a common prefix and a number."""
+    return threading.current_thread().name.rsplit("_", 1)[0]
 
 
 @dataclass(eq=False)
@@ -43,6 +49,7 @@ class Scope:
     branch: Branch | None = None
     cancel: Callable[[], object] = lambda: None
     has_context: bool = field(default_factory=HAS_CONTEXT.get)
+    pool: str = field(default_factory=_pool_name)
     outer: Sequence[Scope] = ()
     ended: Flag = field(default_factory=Flag)
 
@@ -76,6 +83,12 @@ class Scopes:
     def possible_parents(self) -> list[int]:
         """A thread without the context may belong to any running function. Other such threads are parallel branches."""
         return [] if HAS_CONTEXT.get() else [scope.id for scope in self.running if scope.id and scope.has_context]
+
+    @property
+    def may_be_in_effect(self) -> bool:
+        """Whether a function of ``once`` runs that may have started the caller, a thread without the context."""
+        others = [] if HAS_CONTEXT.get() else [scope for scope in self.running if scope.effect]
+        return any(scope.has_context or scope.pool != _pool_name() for scope in others)
 
     @contextmanager
     def within(self, scope: Scope) -> Iterator[None]:

@@ -10,7 +10,7 @@ from ._jobs import Alarm, Timers
 # The iterations of the event loop without a new call. Each level of gather, wait_for or TaskGroup takes up to three.
 _SETTLE_ITERATIONS = 24
 # Python has no event for a thread that has gone as far as it can. So parallel threads have this long to reach their
-# next call, before their handler counts as idle. Sequential steps never wait for it.
+# next call, before their handler counts as idle or a replay continues. Sequential steps never wait for it.
 _THREAD_SETTLE_SECONDS = 0.05
 
 

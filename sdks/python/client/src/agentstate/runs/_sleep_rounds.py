@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from ._journal import Journal, place_of
-from ._replay.machine import ROOT_LANE
+from ._replay.messages import ROOT_LANE
 from ._run import with_suffix
 
 

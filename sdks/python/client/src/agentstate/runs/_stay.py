@@ -24,11 +24,22 @@ class Stay:
         self._driver = parts.driver
         self._waits = waits
         self._slots = slots
+        self._last_report: list[Item] = []
         self._marked_place: str | None = None
         """The last wait before which the output is marked as valid."""
 
     def publish(self) -> None:
         self._report(lambda: None)
+
+    def publish_questions(self) -> list[Item]:
+        """Returns the items after which the open questions can be answered. The next effect may request an answer."""
+        if not self._waits.questions.announced.issuperset(self._waits.names_of("question")):
+            self.publish()
+        return self._last_report
+
+    def reopen_questions(self) -> list[Item]:
+        """An error cancels parallel tasks. Their questions must accept answers until the next attempt."""
+        return self._add_report() if self._parts.claimed.may_stay and self._waits.reopen_questions() else []
 
     def rest(self) -> None:
         def free_slot() -> None:
@@ -78,4 +89,5 @@ class Stay:
             self._marked_place = waits.last_place
             stay |= {"offset": output.count, "place": waits.last_place}
         stay["questions"] = waits.questions.announce([*waits.questions.unreached, *waits.names_of("question")])
-        return [*self._parts.journal.save(), self._parts.reports.stay(stay)]
+        self._last_report = [*self._parts.journal.save(), self._parts.reports.stay(stay)]
+        return self._last_report

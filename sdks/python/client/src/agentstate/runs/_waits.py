@@ -46,6 +46,8 @@ class Waits:
         self.returned = {answer.id: answer for answer in run.answers}
         self.last_place: str | None = None
         """The place of the wait that the handler has reached last."""
+        self.revoked: set[str] = set()
+        """The calls whose errors or cancellations no longer count."""
         self._parts = parts
         self._listen = listen
         self._reached: set[str] = set()
@@ -133,7 +135,9 @@ class Waits:
 
         def on_stored(error: Exception | None) -> None:
             wait.refusal = error
-            if wait.start and not error:
+            # A handler that fails after a race opens its closed sleep again in each attempt. That is no progress.
+            was_closed = place_of("error", wait.name, "closed_sleep") in parts.journal.results
+            if wait.start and not error and not was_closed:
                 parts.journal.note_news()
             parts.driver.send(Finish(id, Outcome(_refusal_place(id), error="new") if error else None))
 
@@ -155,6 +159,18 @@ class Waits:
             self._started.discard(wait.place)
             with suppress(Exception):
                 self._parts.reports.start(json_of({"type": "close_sleep", "name": wait.name}))
+
+    def reopen_questions(self) -> bool:
+        """Returns whether a failed attempt has cancelled a question that a person may have seen."""
+        reopened = {
+            id: wait
+            for id, wait in self._undelivered.items()
+            if wait.kind == "question"
+            and place_of("question", wait.call_name) in self.revoked
+            and wait.name in self.questions.announced
+        }
+        self._open |= reopened
+        return bool(reopened)
 
     def _close_place(self, place: str) -> bool:
         ids = [id for id, wait in self._open.items() if wait.place == place]

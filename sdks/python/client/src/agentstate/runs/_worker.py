@@ -13,6 +13,7 @@ from typing import Any
 
 from .._calls import ttl_of
 from .._concurrency.runtimes import result_of
+from .._concurrency.waits import Wait
 from .._retries.attempts import backoff, is_transient
 from ..errors import ConfigurationError
 from ..options import Retry, ServeOptions
@@ -77,10 +78,12 @@ class Worker:
         """Set when the running effects of a stopped worker have finished."""
         self._outbox = Outbox(routes, self._drained)
         self._slots = Slots(concurrency, max_staying, self._has_room.set)
-        self._parts = WorkerParts(self._outbox, self._slots, settings, self._has_waits.set)
+        self._parts = WorkerParts(self._outbox, self._slots, settings, self._has_waits.set, self._claims_ended)
         self._news_during_claim: list[tuple[str, Callable[[Turn], None]]] | None = None
         """With the keys of their runs. They can overtake the response to the claim."""
         self._claim_started = 0.0
+        self._claim_abort = Wait()
+        self._has_no_claim = Flag()
         self._error: Exception | None = None
         self._watches = Watches(routes)
         self._is_watching = False
@@ -95,7 +98,7 @@ class Worker:
         ]
         if self._sentinel:
             watching.append(Job(True, result_of(self._sentinel)))
-        claiming = Job(self._is_async, self._repeat(self._claim, self._ending))
+        claiming = Job(self._is_async, self._repeat(self._claim, self._ending), self._has_no_claim.set)
         try:
             while not (is_stopped and is_stopped()) and not await self._ending.wait(
                 self._is_async, 0.1 if is_stopped else None
@@ -112,6 +115,10 @@ class Worker:
     def _is_loop_ending(self) -> bool:
         return self._sentinel is not None and self._sentinel.cancelled()
 
+    async def _claims_ended(self) -> None:
+        if self._ending.is_set or self._is_loop_ending():
+            await self._has_no_claim.wait(self._is_async, 2 * _CLAIM_GRACE)
+
     async def _drain(self, claiming: Job) -> None:
         self._ending.set()
         self._has_room.set()
@@ -121,13 +128,14 @@ class Worker:
                 turn.drain()
         await claiming.ended.wait(self._is_async, max(0.0, self._claim_started + _CLAIM_GRACE - time.monotonic()))
         claiming.cancel()
+        self._claim_abort.end()
         deadline = time.monotonic() + self._parts.settings.drain_seconds
         for turn in turns:
             await turn.drained.wait(self._is_async, max(0.0, deadline - time.monotonic()))
         self._drained.set()
         deadline = time.monotonic() + _SHUTDOWN_SECONDS
         await self._turns_ended(deadline)
-        # A blocking claim can't be cancelled. It may get a thread that was just released, and must pass it on.
+        # The claim may have got a run just before its end, and must pass it on.
         await claiming.ended.wait(self._is_async, _CLAIM_GRACE if turns or self._is_async else 0)
         await self._turns_ended(deadline)
 
@@ -184,7 +192,10 @@ class Worker:
             "max_attempts": options.get("max_attempts"),
             "retry_delay_ms": None if delay is None else math.ceil(max(0.0, min(delay, _MAX_RETRY_DELAY)) * 1_000),
         }
-        runs = await self._off_loop(self._routes.claim(claim, self._watches.listener, self._outbox.timers.alarms))
+        abort = None if self._is_async else self._claim_abort
+        runs = await self._off_loop(
+            self._routes.claim(claim, self._watches.listener, self._outbox.timers.alarms, abort)
+        )
         with self._outbox.lock:
             for claimed in runs:
                 self._start(claimed)

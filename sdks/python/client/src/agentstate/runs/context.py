@@ -17,6 +17,7 @@ from ..lease import AsyncLease, Lease
 from ..options import ChildOptions
 from ._attempt import Attempt
 from ._fallbacks.coroutine_methods import coroutine_function, is_submitted
+from ._jobs import Flag
 from ._race import Competitor, race
 from ._run import RunAnswer, RunEvent, RunTask, checked_name, child_fields, seconds_from_now, valid_output
 from ._step import Step
@@ -170,7 +171,7 @@ class _Call(Coroutine[Any, Any, Any]):
     def _started(self) -> _Result:
         if self._coroutine is None:
             self._attempt.unawaited.pop(self, None)
-            self._coroutine = self._work(True)
+            self._coroutine = Flag().wait(True) if self._attempt.is_spinning() else self._work(True)
         return self._coroutine
 
     def send(self, value: Any) -> Any:

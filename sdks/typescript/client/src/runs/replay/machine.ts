@@ -227,6 +227,11 @@ export class ReplayMachine {
     // The error of a function can be such a timeout only if the function has a wait inside.
     const aroundWaits = [...reopened, ...this.cutOff].flatMap(({ id }) => calls.work.ancestorsOf(id));
     if (!causes.every((id) => aroundWaits.includes(id))) return undefined;
+    // A timeout of a working function counts, unless a person may be about to answer.
+    const waits = [...reopened, ...calls.open.values()].filter(isWait);
+    const waiting = waits.flatMap(({ id }) => [id, ...calls.work.ancestorsOf(id)]);
+    const hasCutWork = cancelled.some(({ id }) => !waiting.includes(id));
+    if (hasCutWork && waits.every(({ kind }) => kind !== 'question')) return undefined;
     const wasWaiting =
       causes.length > 0 || [...calls.open.values()].some((call) => this.mayHaveTimedOut(call));
     if (reopened.length === 0 && !wasWaiting) return undefined;

@@ -64,6 +64,11 @@ class Calls:
     def has_working_effect(self) -> bool:
         return self.work.includes_any(self._started)
 
+    @property
+    def owed_count(self) -> int:
+        """The number of recorded calls that a probe has passed, and that the handler has not made since."""
+        return sum(lane.owed_count for lane in self._lanes.values())
+
     def lane(self, name: str) -> Lane:
         if name not in self._lanes:
             self._lanes[name] = Lane(name, self._act)
@@ -164,18 +169,28 @@ class Calls:
             del self._abandoned[call]
             self._act(Abort(call.id))
 
+    def mark_unhandled(self, causes: Sequence[int], tick: int) -> None:
+        """These errors have ended their lane in the tick of their delivery, so no branch has awaited a later call."""
+        for setback in self.setbacks if causes else ():
+            if setback.at.tick == tick and setback.call.id in causes:
+                setback.is_final = setback.was_final
+
     def revoke_unhandled(self, causes: Sequence[int]) -> None:
         for lane in self._lanes.values():
             lane.revoke_unhandled(causes)
 
     def blocked(self) -> Iterator[Blocked]:
+        # The missing call may come after a wait that a deploy has added.
+        started = [call for call in self.waits if not call.is_stored and call not in self._unstarted]
+        waiting_lanes = {call.lane for call in started if not self.lane(call.lane).recording.has(call.key)}
         for call in self.open.values():
             lane = self.lane(call.lane)
             if call in self._unstarted and (required := lane.required_before(call)):
                 yield Blocked(call, required, "new")
             elif note := lane.blocker_of(call):
                 has_ended = self._outcome_of(call) or lane.recorded_cancellation(call)
-                yield Blocked(call, note, "ended" if has_ended else "waiting")
+                may_come_later = call.lane in waiting_lanes and note["type"] != "activity"
+                yield Blocked(call, note, "ended" if has_ended and not may_come_later else "waiting")
 
     def may_have_lost_race(self, call: Call) -> bool:
         return any(self._last_delivery_ticks.get(rival, 0) > call.at.tick for rival in _RIVALS[call.kind])

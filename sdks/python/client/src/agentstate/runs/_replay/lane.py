@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from .messages import Act, CallEvent, Drop, ErrorState, Keep, Note, NoteType, Requirement, Rule, TakeNote
+from .messages import ROOT_LANE, Act, CallEvent, Drop, ErrorState, Keep, Note, NoteType, Requirement, Rule, TakeNote
 from .recording import Recording
 
 
@@ -43,7 +43,10 @@ class Setback:
     was_alone: bool
     is_followed: bool
     """Some branch has made a call after it."""
+    was_final: bool
     is_final: bool
+    has_reacted: bool = False
+    """Its branch has made a call. Any call of the same tick may be that one, because a limiter reacts, too."""
 
 
 class Lane:
@@ -55,12 +58,22 @@ class Lane:
         self._open: dict[str, Call] = {}
         self._unnoted: dict[Call, None] = {}
         """The open calls without an ``open`` note. They get it when something happens in parallel."""
+        self._quiet: set[Call] = set()
+        """The open calls since which the handler has shown no activity."""
+        self._without_activity_note: dict[Call, None] = {}
+        self._owed: dict[str, Note] = {}
+        """The recorded calls that outcomes have passed during a probe, by their keys; see ``probe``."""
+        self._is_probing = False
         self._counts = Counter[str]()
         self._delivered: set[str] = set()
         self._unfollowed: list[Setback] = []
         """The setbacks whose branch may not have made its next call yet."""
         self._rule: Rule | None = None
         self._first_call_ms: int | None = None
+
+    @property
+    def owed_count(self) -> int:
+        return len(self._owed)
 
     def begin(self, event: CallEvent, now: Moment, is_stored: bool) -> Call:
         call = Call(now, self._next_key(event), is_stored, event.place in self._delivered, **vars(event))
@@ -69,12 +82,17 @@ class Lane:
         if self._first_call_ms is None:
             self._first_call_ms = now.ms
         self.recording.repeat(recorded.call)
+        if self._owed.pop(call.key, None) and not self._owed:
+            self._is_probing = False
         # The data of a question has changed, or a worker of 0.3 has removed an error.
         if recorded.end and recorded.end.note["type"] == "outcome" and not is_stored:
             self.revoke(call)
         if call.is_duplicate:
             return call
 
+        self._unfollowed = [
+            setback for setback in self._unfollowed if not setback.has_reacted or setback.at.tick == now.tick
+        ]
         oldest = next(iter(self._open.values()), None)
         required = self._requirement_of(call)
         is_parallel = oldest is not None and oldest.batch < call.batch
@@ -87,9 +105,37 @@ class Lane:
         self._open[call.key] = call
         if recorded.since is None:
             self._unnoted[call] = None
+        if recorded.activity:
+            self._quiet.add(call)
+        elif not is_stored:
+            self._without_activity_note[call] = None
         return call
 
+    def add_activity(self, batch: int, ms: int, is_reaction: bool) -> None:
+        """Activity is not named, and may vary. So it only delays an outcome, until any activity or the next probe."""
+        self._quiet.clear()
+        for call in [] if is_reaction else [*self._without_activity_note]:
+            if call.batch >= batch:
+                return
+            del self._without_activity_note[call]
+            if not self._is_held_back(call):
+                self._note("activity", call, ms)
+
+    def probe(self) -> None:
+        """The replay is stuck. A semaphore may admit the missing calls only after an outcome.
+
+        So outcomes may pass those calls, but nothing new starts until the handler has made them all.
+        """
+        is_stuck_on_activity = any(call.is_stored for call in self._quiet)
+        self._quiet.clear()
+        # A function of ``once`` or a framework would store the result of a wrong order.
+        self._is_probing = not is_stuck_on_activity and self._name == ROOT_LANE
+
     def deliver(self, call: Call, now: Moment, error: ErrorState | None) -> None:
+        if self._is_probing:
+            for note in self.recording.before(call.key, self._open, call.rule == "resumed"):
+                self._owed[note["call"]] = note
+            self._is_probing = bool(self._owed)
         self._end(call, "outcome", now, error is not None)
         if error is None:
             self._delivered.add(call.place)
@@ -114,13 +160,19 @@ class Lane:
 
     def blocker_of(self, call: Call) -> Note | None:
         """Returns a recorded event for which the outcome of a call must wait."""
-        may_skip_calls = call.rule == "resumed"
-        return self.recorded_cancellation(call) or self.recording.first_before(call.key, self._open, may_skip_calls)
+        may_skip_calls = self._is_probing or call.rule == "resumed"
+        return (
+            self.recorded_cancellation(call)
+            or next(self.recording.before(call.key, self._open, may_skip_calls), None)
+            or (self.recording.of(call.key).activity if call in self._quiet else None)
+        )
 
     def required_before(self, call: Call | None = None) -> Note | None:
         """Returns a recorded call for which the start of a new call, or the end of the lane, must wait."""
         is_recorded = call is not None and self.recording.has(call.key)
-        return None if is_recorded or self._rule == "resumed" else self.recording.first_required()
+        if is_recorded or self._rule == "resumed":
+            return None
+        return next(iter(self._owed.values()), None) or self.recording.first_required()
 
     def revoke_unhandled(self, causes: Sequence[int]) -> None:
         """The lane has failed. The calls whose setbacks it may not have handled are made again."""
@@ -151,25 +203,27 @@ class Lane:
         return {"ms": call.at.ms - (self._first_call_ms or 0)} if call.rule == "tool" else None
 
     def _follow_setbacks(self, call: Call) -> None:
-        remaining = []
         for setback in self._unfollowed:
             setback.is_followed = True
             if _is_same_branch(setback, call):
                 self._confirm(setback)
-            elif self._open:
-                remaining.append(setback)
-        self._unfollowed = remaining
+            elif not self._open:
+                setback.has_reacted = True
 
     def _confirm(self, setback: Setback) -> None:
         if not setback.is_final and setback.call.kind == "once":
             self._act(Keep(setback.call.id, is_tentative=False))
         setback.is_final = True
+        setback.has_reacted = True
 
     def _add_setback(self, call: Call, now: Moment, state: ErrorState) -> None:
         if call.is_duplicate:
             return
         is_followed = bool(self.recording.followers_of(call.key))
-        setback = Setback(call, now, was_alone=not self._open, is_followed=is_followed, is_final=state == "final")
+        is_final = state == "final"
+        setback = Setback(
+            call, now, was_alone=not self._open, is_followed=is_followed, was_final=is_final, is_final=is_final
+        )
         self.setbacks[call.id] = setback
         self._unfollowed.append(setback)
         if state == "new" and call.kind == "once":
@@ -180,6 +234,8 @@ class Lane:
         was_noted = call not in self._unnoted
         self._unnoted.pop(call, None)
         self._open.pop(call.key, None)
+        self._quiet.discard(call)
+        self._without_activity_note.pop(call, None)
         self.recording.repeat(recorded)
         is_sequential = not was_noted and not self._open
         if recorded or call.is_duplicate or (is_sequential and not is_setback):
@@ -206,5 +262,6 @@ class Lane:
 
 def _is_same_branch(setback: Setback, call: Call) -> bool:
     """Whether a call continues the branch that has got a setback, and not a parallel one."""
-    is_reaction = call.at.tick == setback.at.tick and not setback.call.is_in_thread
-    return is_reaction or (setback.was_alone if setback.call.branch is None else setback.call.branch == call.branch)
+    if setback.call.branch is None:
+        return call.at.tick == setback.at.tick or setback.was_alone
+    return setback.call.branch == call.branch

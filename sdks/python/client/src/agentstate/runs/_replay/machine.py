@@ -14,7 +14,9 @@ from typing import Literal, NamedTuple
 from .calls import Blocked, Calls
 from .lane import Call, Moment, Setback
 from .messages import (
+    ROOT_LANE,
     Action,
+    Activity,
     CallEvent,
     CallKind,
     Cancel,
@@ -36,8 +38,8 @@ _STUCK_FACTOR = 1.5
 _STUCK_MARGIN_MS = 3_000
 # The first delay of the replay after an error that may be a timeout around a wait.
 _TIMEOUT_REPLAY_MS = 1_000
-ROOT_LANE = ""
-"""The lane of the handler itself."""
+# An outcome waits for at most so many commits of output, so that a branch that only emits can't delay it indefinitely.
+_COMMITS_PER_OUTCOME = 32
 
 
 class _Countdown(NamedTuple):
@@ -51,6 +53,11 @@ class ReplayMachine:
         self._actions: list[Action] = []
         self._calls = Calls(self._actions.append)
         self._unstarted_holds: dict[int, None] = {}
+        self._commits: set[int] = set()
+        """The commits under way. They take no time in a replay, so no outcome overtakes them."""
+        self._commit_count = 0
+        self._probed: Close | None = None
+        """The end of a stuck replay, unless its probe brings the missing calls."""
         self._now = Moment(0, 0)
         self._reacts_to: Literal["outcome", "other"] | None = None
         """The cause of the current tick; ``None`` while the handler is settled."""
@@ -107,6 +114,8 @@ class ReplayMachine:
                 self._on_call(event)
             case Hold():
                 self._on_hold(event)
+            case Activity():
+                self._calls.lane(event.lane).add_activity(event.batch, self._now.ms, self._reacts_to == "outcome")
             case Finish():
                 self._on_finish(event)
             case Outcome():
@@ -143,6 +152,9 @@ class ReplayMachine:
         if self._result and not is_admitted:
             return
         self._unsettle("other")
+        # A missing call that no outcome has released was only slow, and may have lost a race because of the probe.
+        if self._reacts_to != "outcome" and self._open_probe:
+            return self._abandon(self._open_probe)
         # During a shutdown, waits still begin. A refused effect is noted, as it may follow from a race or an error.
         if not self._calls.add(event, self._now, is_admitted or event.kind != "once"):
             self._has_refused_call = True
@@ -152,6 +164,10 @@ class ReplayMachine:
             self._has_refused_call = True
             return
         self._unsettle("other")
+        if event.is_commit:
+            self._commit_count += 1
+            if self._commit_count <= _COMMITS_PER_OUTCOME:
+                self._commits.add(event.id)
         self._calls.work.add(event.id, event.parent)
         if event.is_started:
             self._calls.work.start(event.id)
@@ -160,6 +176,9 @@ class ReplayMachine:
 
     def _on_finish(self, event: Finish) -> None:
         calls = self._calls
+        self._commits.discard(event.id)
+        if self._reacts_to:
+            calls.mark_unhandled(event.causes, self._now.tick)
         # The code after a block continues without a ``Deliver``.
         if event.id not in calls.open:
             self._unsettle("other")
@@ -191,8 +210,24 @@ class ReplayMachine:
         # While the handler waits for a slot, a block may already work.
         if self._timer and self._status == "waking":
             self._abandon(self._timer.closing)
-        elif self._timer:
+        elif self._timer and (self._closing or not self._probe(self._timer.closing)):
             self._close(self._closing or self._timer.closing)
+
+    def _probe(self, closing: Close) -> bool:
+        """Returns whether a stuck replay has an outcome to try."""
+        if closing.as_ != "stuck":
+            return False
+        for name in {call.lane for call, _, state in self._calls.blocked() if state == "ended"}:
+            self._calls.lane(name).probe()
+        if not self._calls.next_ready():
+            return False
+        self._probed = closing
+        self._clear_timer()
+        return True
+
+    @property
+    def _open_probe(self) -> Close | None:
+        return self._probed if self._probed and self._calls.owed_count > 0 else None
 
     def _abandon(self, closing: Close) -> None:
         """The handler's result no longer counts."""
@@ -203,8 +238,12 @@ class ReplayMachine:
     def _on_end(self, event: End) -> None:
         if self._result:
             return
+        if self._open_probe:
+            return self._abandon(self._open_probe)
         self._result = event
         if event.causes is not None:
+            if self._reacts_to:
+                self._calls.mark_unhandled(event.causes, self._now.tick)
             after_timeout = self._after_timeout(event.causes) if event.may_be_timeout else None
             self._closing = after_timeout or Close("result")
         elif not self._has_refused_call:
@@ -228,6 +267,11 @@ class ReplayMachine:
         # The error of a function can be such a timeout only if the function has a wait inside.
         around_waits = {id for call in (*reopened, *self._cut_off) for id in calls.work.ancestors_of(call.id)}
         if not around_waits.issuperset(causes):
+            return None
+        # A timeout of a working function counts, unless a person may be about to answer.
+        waits = [*reopened, *calls.waits]
+        waiting = {id for call in waits for id in (call.id, *calls.work.ancestors_of(call.id))}
+        if any(call.id not in waiting for call in cancelled) and all(call.kind != "question" for call in waits):
             return None
         was_waiting = bool(causes) or any(map(self._may_have_timed_out, calls.waits))
         if not reopened and not was_waiting:
@@ -255,7 +299,8 @@ class ReplayMachine:
         if self._reacts_to:
             return
         ready = calls.next_ready()
-        if ready and self._status == "running":
+        if ready and self._status == "running" and not self._commits:
+            self._commit_count = 0
             self._unsettle("outcome")
             return calls.deliver(ready, self._now)
         if closing := self._closing:
@@ -263,6 +308,8 @@ class ReplayMachine:
             must_finish = calls.work.is_under_way or (has_unstarted_work and closing.as_ == "result")
             if not must_finish:
                 return self._close(closing)
+        if self._open_probe and not (ready or has_unstarted_work or calls.has_working_effect):
+            return self._close(self._open_probe)
         is_idle = not ready and not has_unstarted_work and not calls.work.is_under_way and bool(calls.open)
         if is_idle:
             return self._idle()
@@ -274,8 +321,8 @@ class ReplayMachine:
             self._limit_blocked_calls()
 
     def _limit_blocked_calls(self) -> None:
-        """A ``hold`` may wait for a blocked call that isn't visibly inside it, as in a framework's callback."""
-        blocked = [*self._calls.blocked()]
+        """The ``hold`` of an adapter may wait for a blocked call that isn't visibly inside it."""
+        blocked = [entry for entry in self._calls.blocked() if entry.call.lane != ROOT_LANE or entry.call.rule]
         if failure := _failure_of(blocked):
             self._set_timer(_patience_ms(blocked) + self._suspend_after_ms, failure)
 

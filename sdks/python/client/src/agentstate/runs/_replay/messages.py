@@ -8,10 +8,13 @@ from typing import Literal, NamedTuple
 
 from typing_extensions import NotRequired, TypedDict
 
+ROOT_LANE = ""
+"""The lane of the handler itself."""
+
 CallKind = Literal["once", "question", "sleep", "child"]
 Rule = Literal["tool", "resumed"]
 ErrorState = Literal["new", "tentative", "final"]
-NoteType = Literal["open", "call", "outcome", "cancel", "revoke"]
+NoteType = Literal["open", "call", "activity", "outcome", "cancel", "revoke"]
 
 
 class Requirement(TypedDict):
@@ -52,8 +55,6 @@ class CallEvent:
     """The running functions to which a thread without the context may belong. All count as its parents."""
     branch: int | None = None
     """The task or the thread of the caller."""
-    is_in_thread: bool = False
-    """Other threads make calls at any time, so a call right after this one's error is no evidence of an ``except``."""
     suspends: bool = False
     """A new answer to this question is left to a replay."""
     cancelled_ms: int | None = None
@@ -84,6 +85,15 @@ class Hold(NamedTuple):
     id: int
     parent: int | None = None
     is_started: bool = False
+    is_commit: bool = False
+    """The block is a commit of output."""
+
+
+class Activity(NamedTuple):
+    """A handler without a framework calls ``emit`` or ``hold``, so its timer may have overtaken the open calls."""
+
+    lane: str
+    batch: int
 
 
 class Finish(NamedTuple):
@@ -117,7 +127,7 @@ PlainEvent = Literal["settled", "awake", "timer", "output", "fail", "deadline"]
 - ``fail``: the run must fail, even if the handler catches the error.
 - ``deadline``: the time for the running functions of an ending attempt is over.
 """
-Event = CallEvent | Outcome | End | Hold | Finish | Cancel | Repeat | Leave | PlainEvent
+Event = CallEvent | Outcome | End | Hold | Activity | Finish | Cancel | Repeat | Leave | PlainEvent
 
 
 class Close(NamedTuple):

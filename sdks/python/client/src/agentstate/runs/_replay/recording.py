@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from dataclasses import dataclass
 
 from .messages import Note
@@ -21,6 +21,7 @@ class RecordedCall:
 
     since: int | None = None
     call: Entry | None = None
+    activity: Note | None = None
     end: Entry | None = None
 
 
@@ -42,6 +43,9 @@ class Recording:
         if note["type"] == "open":
             if recorded.since is None:
                 recorded.since = entry.position
+            return
+        if note["type"] == "activity":
+            recorded.activity = note
             return
         if note["type"] == "call":
             self.repeat(recorded.call)
@@ -91,15 +95,14 @@ class Recording:
                 return entry.note
         return None
 
-    def first_before(self, key: str, open: Container[str], may_skip_calls: bool) -> Note | None:
-        """Returns an event that came while a call was open, and that this attempt has not repeated yet."""
+    def before(self, key: str, open: Container[str], may_skip_calls: bool) -> Iterator[Note]:
+        """Yields the events that came while a call was open, and that this attempt has not repeated yet."""
         recorded = self.of(key)
         if recorded.since is None:
-            return None
+            return
         until = recorded.end.position if recorded.end else len(self._entries)
         for position in range(max(recorded.since, self._repeated_count), until):
             entry = self._entries[position]
             is_skipped = (may_skip_calls or entry in self._optional) and entry.note["call"] not in open
             if not entry.is_repeated and not is_skipped:
-                return entry.note
-        return None
+                yield entry.note
