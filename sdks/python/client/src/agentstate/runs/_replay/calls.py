@@ -9,7 +9,7 @@ from typing import Literal, NamedTuple
 
 from .lane import Call, Lane, Moment, Setback
 from .messages import Abort, Act, CallEvent, CallKind, Deliver, Note, Outcome, Start
-from .work import Work
+from .work import StartedWork
 
 # The kinds of outcomes after which a wait may be the loser of a race.
 _RIVALS: dict[CallKind, Sequence[CallKind]] = {
@@ -32,7 +32,7 @@ class Blocked(NamedTuple):
 class Calls:
     def __init__(self, act: Act) -> None:
         self.open: dict[int, Call] = {}
-        self.work = Work()
+        self.work = StartedWork()
         self._act = act
         self._lanes: dict[str, Lane] = {}
         self._outcomes: dict[str, Outcome] = {}

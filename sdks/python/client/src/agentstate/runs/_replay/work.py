@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Sequence
 
 
-class Work:
+class StartedWork:
     def __init__(self) -> None:
         self._ancestors: dict[int, Sequence[int]] = {}
         """The running functions around each call or block, the innermost one first."""
