@@ -147,6 +147,20 @@ async def test_interrupts_are_asked_and_continue_beside_a_wait(either, ns, shape
     assert (event.data["status"], answers) == ("done", [["first", "second"]])
 
 
+@WITH_CLIENTS
+async def test_a_replay_needs_no_call_of_a_finished_task(either, client, ns):
+    def work():
+        until(lambda: client.runs(ns).get("run").questions)
+        current_run().once("order", lambda _: None)
+
+    def wait_twice():
+        current_run().ask("approve")
+        current_run().ask("again")
+
+    async with staying(either, ns, with_tasks(work, wait_twice), 0) as runs:
+        assert (await finish(runs, id="run")).error is None
+
+
 async def test_a_finished_node_is_stored_although_a_waiting_one_exhausts_max_concurrency(either, ns):
     calls = []
     graph = parallel(lambda: calls.append("first"), lambda: current_run().ask("approve") and None)

@@ -16,14 +16,25 @@ STORED_GRAPHS: ContextVar[Container[str]] = ContextVar("agentstate.stored_graphs
 """The ``checkpoint_ns`` of each graph that uses the checkpointer of the current attempt."""
 
 
-class _StoredTask(Section):
+class _Task(Section):
+    """A node, an entrypoint, or a call of ``@task``."""
+
+
+class _StoredTask(_Task):
     """A task that a replay skips if it has finished."""
 
 
 def begin_task(task: PregelExecutableTask) -> Section:
     """A graph without checkpoints starts again with new ids, so its tasks belong to its caller."""
-    graph = task.config["configurable"]["checkpoint_ns"].rpartition("|")[0]
-    return _StoredTask(RunTask(task.id)) if graph in STORED_GRAPHS.get() else Section()
+    # The path of a call of `@task` ends with this flag. Such a call is stored in the graph of its caller.
+    if task.path[-1] is True:
+        caller = Section.current()
+        while caller and not isinstance(caller, _Task):
+            caller = caller.parent
+        is_stored = isinstance(caller, _StoredTask)
+    else:
+        is_stored = task.config["configurable"]["checkpoint_ns"].rpartition("|")[0] in STORED_GRAPHS.get()
+    return _StoredTask(RunTask(task.id)) if is_stored else _Task()
 
 
 class CallSections(BaseCallbackHandler):
