@@ -89,6 +89,16 @@ class WaitingTools:
         await world.serve(self.delegating(world, order), ["first"])
         assert (world.last_run.status, len(orders)) == ("done" if stay else "failed", 1)
 
+    async def test_the_agent_continues_beside_a_wait_that_a_tool_has_left_open(self, client: AsyncClient) -> None:
+        world, waits = World(client), []
+
+        async def remind() -> str:
+            waits.append(asyncio.create_task(current_run().ask("ignored")))
+            await asyncio.sleep(0)
+            return "remind done"
+
+        assert (await world.serve(self.calling(world, remind), ["first"])).results == ["All done."]
+
     async def test_a_timeout_counts_work_but_no_wait(self, client: AsyncClient) -> None:
         world, answers = World(client), []
 

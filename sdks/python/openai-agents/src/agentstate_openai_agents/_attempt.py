@@ -148,7 +148,9 @@ class Attempt(agents.RunHooks[Any]):
     async def on_llm_start(self, *arguments: Any, **named: Any) -> None:
         if self._has_advanced:
             # An input guardrail may still wait, and a replay from the checkpoint would skip it.
-            if self._step == 0 and (section := Section.current()):
+            guardrails = [*self._agent.input_guardrails, *(self._config.input_guardrails or ())]
+            is_undecided = self._step == 0 and len(self._result.input_guardrail_results) < len(guardrails)
+            if is_undecided and (section := Section.current()):
                 await section.until_worked(0)
             self._raise_if_tripped()
             await self._checkpoint(state=self._state())
