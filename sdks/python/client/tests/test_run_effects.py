@@ -6,6 +6,7 @@ import asyncio
 import sqlite3
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from types import SimpleNamespace
 
 import pydantic
@@ -46,14 +47,15 @@ def test_a_plain_function_leaves_the_event_loop_free_unless_it_needs_that(url):
     calls = []
 
     async def handle(run):
-        loop, ran, database = asyncio.get_running_loop(), threading.Event(), sqlite3.connect(":memory:")
+        loop, ran = asyncio.get_running_loop(), threading.Event()
         return [
             await run.once("blocks", lambda key: loop.call_soon_threadsafe(ran.set) and ran.wait(30)),
             await run.once("needs the loop", lambda key: calls.append(key) or asyncio.get_running_loop() is loop),
             await run.once("queries", lambda key: database.execute("select 1").fetchone()),
         ]
 
-    assert finished(url, handle)[0].output == [True, True, [1]] and len(calls) == 1
+    with closing(sqlite3.connect(":memory:")) as database:
+        assert finished(url, handle)[0].output == [True, True, [1]] and len(calls) == 1
 
 
 def test_a_value_is_captured_at_its_call(url):

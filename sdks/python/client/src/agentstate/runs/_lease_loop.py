@@ -9,10 +9,11 @@ import asyncio
 import contextvars
 from collections.abc import Coroutine
 from concurrent.futures import Future
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from .._retries.token_source import PROGRAM_LOOP
-from ._jobs import Flag, start_thread
+from ._jobs import Flag, start_task, start_thread
 
 Value = TypeVar("Value")
 
@@ -27,9 +28,29 @@ class LeaseLoop:
         start_thread(self._run)
 
     async def run(self, work: Coroutine[Any, Any, Value]) -> Value:
+        """A cancellation waits until the work has closed its connection, and doesn't drop a claim that has ended."""
+        loop = self._loop.result()
+        tasks: list[asyncio.Task[Value]] = []
+        ended = Flag()
+
+        def start() -> None:
+            tasks.append(start_task(work))
+            # A transport closes its socket in the next iteration of the loop.
+            tasks[0].add_done_callback(lambda _: loop.call_soon(ended.set))
+
         context = contextvars.copy_context()
         context.run(PROGRAM_LOOP.set, asyncio.get_running_loop())
-        return await asyncio.wrap_future(context.run(asyncio.run_coroutine_threadsafe, work, self._loop.result()))
+        loop.call_soon_threadsafe(start, context=context)
+        try:
+            await ended.wait(True)
+        except asyncio.CancelledError:
+            # The loop may have been closed.
+            with suppress(RuntimeError):
+                loop.call_soon_threadsafe(lambda: tasks[0].cancel())
+                await ended.wait(True)
+            if not ended.is_set or tasks[0].cancelled() or tasks[0].exception():
+                raise
+        return tasks[0].result()
 
     async def close(self, seconds: float) -> None:
         """Ends the renewals, and waits until the connections are closed."""
