@@ -146,6 +146,15 @@
       - cancel 1; end causes=[] mayBeTimeout=true; finish 1 => abort 1; start 1; close suspension true
     - - outcome question ok; call 1 question ok => deliver 1
 
+- name: a stuck tool also gets an outcome that may release its missing call
+  attempts:
+    - - call 1 once a lane="/t"; call 2 once b lane="/t" => start 1; start 2
+      - finish 2 once b; finish 1 once a => deliver 2; deliver 1
+    - - outcome once a; outcome once b; call 1 once a lane="/t" => rest; timer 3000
+      - timer => wake; timer 60000
+      - awake; call 2 once b lane="/t" => deliver 1; deliver 2
+      - end => close result
+
 - name: a timeout of a working function fails the attempt, although a sleep is open
   attempts:
     - - call 1 once a; call 2 sleep deadline; finish 2 => start 1; start 2

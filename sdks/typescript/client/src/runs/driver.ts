@@ -107,6 +107,10 @@ export class Driver {
     this.startMs = performance.now();
   }
 
+  owesCalls(path: string): boolean {
+    return this.machine?.owesCalls(path) === true;
+  }
+
   nextId(): number {
     return ++this.lastId;
   }

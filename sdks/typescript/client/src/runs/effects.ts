@@ -106,6 +106,7 @@ export class Effects {
       const outcome = await this.outcomeOf(call, key, effect);
       // The function may have caught its interruption, so its result doesn't count.
       if (driver.isClosed) return;
+      if (driver.owesCalls(effect.path)) return driver.send({ type: 'finish', id });
       const replay = this.hintsOf(effect, overtaking());
       if ('value' in outcome) {
         jsonBytes(outcome.value);

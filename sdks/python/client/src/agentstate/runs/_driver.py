@@ -107,6 +107,9 @@ class Driver:
     def is_ending(self) -> bool:
         return self.is_closed or (self._machine is not None and self._machine.is_ending)
 
+    def owes_calls(self, path: str) -> bool:
+        return self._machine is not None and self._machine.owes_calls(path)
+
     def begin(self, notes: Iterable[Note]) -> None:
         self._machine = ReplayMachine(notes, self._settings.suspend_after_seconds * 1_000)
         self._started = time.monotonic()

@@ -218,7 +218,8 @@ class Effects:
                 return self._failed(call, error, overtaking())
         with parts.lock:
             # The function may have caught its interruption, so its result doesn't count.
-            if parts.driver.is_closed and not call.effect.may_finish_late:
+            is_late = parts.driver.is_closed and not call.effect.may_finish_late
+            if is_late or parts.driver.owes_calls(call.effect.path):
                 return Finish(call.event.id)
             hints = self._hints_of(call.effect) | overtaking()
         await self._store(is_async, {"name": step.name, "value": value, **({"replay": hints} if hints else {})})
@@ -230,7 +231,7 @@ class Effects:
     def _failed(self, call: _Call, error: BaseException, overtaking: Mapping[str, Any]) -> Finish:
         with self._parts.lock:
             is_cancelled = call.stored_error is not None
-            if self._parts.driver.is_closed or is_cancelled:
+            if self._parts.driver.is_closed or is_cancelled or self._parts.driver.owes_calls(call.effect.path):
                 return Finish(call.event.id)
             call.error = error
             if isinstance(error, Exception):

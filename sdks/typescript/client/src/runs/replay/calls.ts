@@ -50,9 +50,9 @@ export class Calls {
     return this.work.some((id) => this.started.has(id));
   }
 
-  /** The number of recorded calls that a probe has passed, and that the handler has not made since. */
-  get owedCount(): number {
-    return [...this.lanes.values()].reduce((sum, lane) => sum + lane.owedCount, 0);
+  /** Whether a probe has passed recorded calls in the lanes below a path, and they were not made since. */
+  owesCalls(path: string): boolean {
+    return [...this.lanes].some(([name, lane]) => name.startsWith(path) && lane.owedCount > 0);
   }
 
   lane(name: string): Lane {

@@ -1,5 +1,5 @@
 // The calls that a replay runs or skips together. A lane notes their order, and holds a replay to the recorded one.
-import { type Act, type CallEvent, type Note, type OutcomeEvent, ROOT_LANE } from './messages.js';
+import type { Act, CallEvent, Note, OutcomeEvent } from './messages.js';
 import { Recording } from './recording.js';
 
 /** The time of an event. A tick lasts until the handler has settled, and has at most one outcome. */
@@ -103,8 +103,7 @@ export class Lane {
   probe(): void {
     const isStuckOnActivity = [...this.quiet].some(({ isStored }) => isStored);
     this.quiet.clear();
-    // A function of `once` or a framework would store the result of a wrong order.
-    this.isProbing = !isStuckOnActivity && this.name === ROOT_LANE;
+    this.isProbing = !isStuckOnActivity;
   }
 
   deliver(call: Call, now: Moment, error: OutcomeEvent['error']): void {

@@ -62,6 +62,11 @@ export class ReplayMachine {
     return this.closing !== undefined;
   }
 
+  /** Whether the function with this path may have got its outcomes in a wrong order. Its own doesn't count. */
+  owesCalls(path: string): boolean {
+    return this.probed !== undefined && this.calls.owesCalls(path);
+  }
+
   /** `ms` is the time since the start of the attempt. It is only copied into notes. */
   step(event: ReplayEvent, ms: number): readonly ReplayAction[] {
     if (this.status === 'closed') return [];
@@ -189,7 +194,7 @@ export class ReplayMachine {
   }
 
   private get openProbe(): Closing | undefined {
-    return this.probed && this.calls.owedCount > 0 ? this.probed : undefined;
+    return this.owesCalls(ROOT_LANE) ? this.probed : undefined;
   }
 
   /** The handler's result no longer counts. */

@@ -64,10 +64,9 @@ class Calls:
     def has_working_effect(self) -> bool:
         return self.work.includes_any(self._started)
 
-    @property
-    def owed_count(self) -> int:
-        """The number of recorded calls that a probe has passed, and that the handler has not made since."""
-        return sum(lane.owed_count for lane in self._lanes.values())
+    def owes_calls(self, path: str) -> bool:
+        """Whether a probe has passed recorded calls in the lanes below a path, and they were not made since."""
+        return any(lane.owed_count for name, lane in self._lanes.items() if name.startswith(path))
 
     def lane(self, name: str) -> Lane:
         if name not in self._lanes:

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from .messages import ROOT_LANE, Act, CallEvent, Drop, ErrorState, Keep, Note, NoteType, Requirement, Rule, TakeNote
+from .messages import Act, CallEvent, Drop, ErrorState, Keep, Note, NoteType, Requirement, Rule, TakeNote
 from .recording import Recording
 
 
@@ -128,8 +128,7 @@ class Lane:
         """
         is_stuck_on_activity = any(call.is_stored for call in self._quiet)
         self._quiet.clear()
-        # A function of ``once`` or a framework would store the result of a wrong order.
-        self._is_probing = not is_stuck_on_activity and self._name == ROOT_LANE
+        self._is_probing = not is_stuck_on_activity
 
     def deliver(self, call: Call, now: Moment, error: ErrorState | None) -> None:
         if self._is_probing:

@@ -93,6 +93,10 @@ class ReplayMachine:
         needs_slot = self._status == "resting" and (bool(self._unstarted_holds) or any(self._calls.startable()))
         return needs_slot or self._calls.next_ready() is not None
 
+    def owes_calls(self, path: str) -> bool:
+        """Whether the function with this path may have got its outcomes in a wrong order. Its own doesn't count."""
+        return self._probed is not None and self._calls.owes_calls(path)
+
     def step(self, event: Event, ms: int) -> list[Action]:
         """``ms`` is the time since the start of the attempt. It is only copied into notes."""
         if self._status == "closed":
@@ -227,7 +231,7 @@ class ReplayMachine:
 
     @property
     def _open_probe(self) -> Close | None:
-        return self._probed if self._probed and self._calls.owed_count > 0 else None
+        return self._probed if self.owes_calls(ROOT_LANE) else None
 
     def _abandon(self, closing: Close) -> None:
         """The handler's result no longer counts."""
