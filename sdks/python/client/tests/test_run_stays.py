@@ -425,3 +425,13 @@ def test_a_question_that_an_error_has_cancelled_is_open_until_the_retry(url):
             await runs.answer(run.id, "ok", True)
 
     asyncio.run(main())
+
+
+def test_more_threads_can_wait_than_the_default_executor_has(url):
+    async def main():
+        asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(2))
+        async with serving(url, lambda run: asyncio.to_thread(run.ask, "ok")) as runs:
+            for thread in "abc":
+                await runs.wait((await runs.send(thread, None)).id, timeout_seconds=40)
+
+    asyncio.run(main())

@@ -15,7 +15,6 @@ from ._concurrency.runtimes import result_of
 from ._concurrency.threads import THREADS, Threads
 from ._concurrency.waiters import AsyncWaiter, Waiter
 from ._concurrency.write_order import Turn, WriteOrder
-from ._frameworks.default_executor import exempt_waiting_threads
 from ._frameworks.sections import Section, SectionTimeoutError
 from ._frameworks.turn_saver import TurnSaver
 from ._frameworks.wrappers import wrap_in_sections
@@ -27,6 +26,7 @@ from .client import Client
 from .errors import ApiError, ConfigurationError, StorageFullError, UnknownRouteError
 from .models import Deletion, Filter
 from .options import Fence
+from .runs._fallbacks.default_executor import exempt_waiting_threads
 from .runs.context import current_run
 
 __all__ = [

@@ -15,6 +15,7 @@ from ..errors import ApiError, ConfigurationError
 from ..options import ServeOptions
 from ._attempt import LOG, Attempt, WorkerParts
 from ._driver import Reason
+from ._fallbacks.default_executor import WAIT_LISTENERS
 from ._jobs import Flag, Job
 from ._outbox import is_refused_content
 from ._replay.messages import Leave
@@ -110,6 +111,7 @@ class Turn:
         attempt = self.attempt
         CURRENT.set(context := AsyncRunContext(attempt) if self._is_async else RunContext(attempt))
         HAS_CONTEXT.set(True)
+        WAIT_LISTENERS.set(attempt.waits.listeners)
         self.driver.main_thread = threading.get_ident()
         try:
             continue_trace(attempt.claimed.fields["trace"])

@@ -48,6 +48,7 @@ class Waits:
         """The place of the wait that the handler has reached last."""
         self.revoked: set[str] = set()
         """The calls whose errors or cancellations no longer count."""
+        self.listeners: set[Callable[[], None]] = set()
         self._parts = parts
         self._listen = listen
         self._reached: set[str] = set()
@@ -220,6 +221,8 @@ class Waits:
             self._reached.add(wait.place)
             parts.journal.reach(wait.place, parts.driver.scopes.effects)
             parts.output.reach(wait.place)
+        for listener in self.listeners.copy():
+            listener()
         if parts.claimed.may_stay:
             self._listen()
         return parts.driver.open(*events) if events else []

@@ -19,6 +19,7 @@ from ..errors import ConfigurationError
 from ..options import Retry, ServeOptions
 from ._attempt import LOG, WorkerParts
 from ._driver import DriverSettings
+from ._fallbacks.default_executor import exempt_waiting_threads, has_special_threads
 from ._jobs import Flag, Job
 from ._lease_loop import LeaseLoop
 from ._outbox import Outbox
@@ -93,6 +94,8 @@ class Worker:
 
     async def serve(self, is_stopped: Callable[[], bool] | None = None) -> None:
         """Serves until it is cancelled, or ``is_stopped`` returns true."""
+        if self._is_async and not has_special_threads():
+            exempt_waiting_threads()
         watching = [
             Job(self._is_async, self._repeat(work, self._drained)) for work in (self._follow_stops, self._listen)
         ]

@@ -1,6 +1,6 @@
-"""Keeps the loop's default executor available while plain tools and nodes wait in threads.
+"""Keeps the loop's default executor available while the plain functions of handlers wait in threads.
 
-Frameworks call plain functions there. It has at most 32 threads, which asyncio also needs to resolve host names.
+``asyncio.to_thread`` and frameworks call them there. It has at most 32 threads, and also resolves host names.
 """
 
 from __future__ import annotations
@@ -10,11 +10,12 @@ import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextvars import ContextVar
 from typing import Any
 from weakref import WeakSet
 
-from .sections import Section
-
+WAIT_LISTENERS = ContextVar[set[Callable[[], None]] | None]("agentstate.wait_listeners", default=None)
+"""The functions that the caller's attempt calls at each wait."""
 _LOOPS: WeakSet[asyncio.AbstractEventLoop] = WeakSet()
 
 
@@ -28,16 +29,22 @@ def exempt_waiting_threads() -> None:
         loop.set_default_executor(_Executor(limited))
 
 
+def has_special_threads() -> bool:
+    """Whether functions may rely on the threads of the default executor: it has only one, or an initializer."""
+    executor = getattr(asyncio.get_running_loop(), "_default_executor", None)
+    return getattr(executor, "_max_workers", None) == 1 or getattr(executor, "_initializer", None) is not None
+
+
 class _Executor(ThreadPoolExecutor):
-    """Runs the functions of sections. Each one also occupies a thread of ``limited``, until its section waits."""
+    """Runs the functions of handlers. Each one also occupies a thread of ``limited``, until its handler waits."""
 
     def __init__(self, limited: ThreadPoolExecutor) -> None:
-        super().__init__(sys.maxsize, "agentstate-section")
+        super().__init__(sys.maxsize, "agentstate-handler")
         self._limited = limited
 
     def submit(self, function: Callable[..., Any], /, *args: Any, **named: Any) -> Future[Any]:
-        section = Section.current()
-        if section is None:
+        listeners = WAIT_LISTENERS.get()
+        if listeners is None:
             return self._limited.submit(function, *args, **named)
         future = Future[Any]()
         released = threading.Event()
@@ -52,14 +59,14 @@ class _Executor(ThreadPoolExecutor):
         def occupy() -> None:
             if not future.set_running_or_notify_cancel():
                 return
-            section.listeners.add(released.set)
+            listeners.add(released.set)
             try:
                 ThreadPoolExecutor.submit(self, work)
                 released.wait()
             except RuntimeError as error:
                 future.set_exception(error)
             finally:
-                section.listeners.remove(released.set)
+                listeners.remove(released.set)
 
         self._limited.submit(occupy)
         return future
