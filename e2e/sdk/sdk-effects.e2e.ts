@@ -96,6 +96,21 @@ it('fails a replay that takes another branch after an error, before its effect',
   expect(run.error).toMatch(/once "cancel".*once "wallet"/);
 });
 
+it('stores no result of a function whose race has another winner in a stuck replay', async () => {
+  const run = await finished(({ once, sleep, attempt }) =>
+    once('outer', async () => {
+      const deadline = sleep('deadline', 0.01).then(() => 'late');
+      const work = attempt === 2 ? new Promise(() => undefined) : Promise.resolve('in time');
+      const winner = await Promise.race([work, deadline]);
+      if (winner === 'late') return winner;
+      await Promise.all([once('ship', () => 1), deadline]);
+      if (attempt === 1) throw new TypeError('a bug');
+      return winner;
+    }),
+  );
+  expect(run).toMatchObject({ output: 'in time', attempts: 3 });
+});
+
 it('fails a once within a function of the same name', async () => {
   const run = await finished(({ once }) => once('pay', () => once('pay', () => 1)));
   expect(run.error).toContain('within its own function');

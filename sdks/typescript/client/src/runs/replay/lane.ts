@@ -161,7 +161,7 @@ export class Lane {
     if (this.setbacks.delete(call.id) && call.kind === 'once') this.act({ type: 'drop', id: call.id });
   }
 
-  /** Such a call gets no note. Otherwise, the next attempt would take it for a recorded one, and start it. */
+  /** Such a call gets no note. Otherwise, the next attempt would mistake it for a recorded one, and start it. */
   private isHeldBack(call: Call): boolean {
     return !call.isStored && this.requiredBefore(call) !== undefined;
   }

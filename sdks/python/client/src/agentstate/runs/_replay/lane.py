@@ -187,7 +187,7 @@ class Lane:
             self._act(Drop(call.id))
 
     def _is_held_back(self, call: Call) -> bool:
-        """Such a call gets no note. Otherwise, the next attempt would take it for a recorded one, and start it."""
+        """Such a call gets no note. Otherwise, the next attempt would mistake it for a recorded one, and start it."""
         return not call.is_stored and self.required_before(call) is not None
 
     def _next_key(self, event: CallEvent) -> str:
