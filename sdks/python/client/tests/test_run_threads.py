@@ -88,3 +88,19 @@ def test_a_mock_of_the_context_can_be_awaited():
     run = mock.create_autospec(agentstate.AsyncRunContext, instance=True)
     asyncio.run(run.emit("hello"))
     run.emit.assert_awaited_once_with("hello")
+
+
+def test_a_replay_drops_the_late_output_of_a_parallel_thread(url):
+    async def handle(run):
+        def show():
+            run.emit("shown")
+
+        # The thread is faster than the question at first, and slower in the replay.
+        is_late = run.is_replaying
+        if not is_late:
+            await asyncio.to_thread(show)
+        await run.ask("ok")
+        if is_late:
+            await asyncio.to_thread(show)
+
+    assert finished(url, handle, suspend_after_seconds=0)[1] == ["shown"]

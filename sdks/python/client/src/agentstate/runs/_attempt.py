@@ -147,7 +147,7 @@ class Attempt:
             try:
                 if self.output.is_repeated(data, effects):
                     return None
-                is_parallel = not effects and driver.pending and not self.callers.is_resumed
+                is_parallel = not effects and not self.callers.is_resumed and self.callers.may_have_other_branch()
                 if is_parallel and (note := self.output.begin_parallel()):
                     self.journal.add_note(note)
                 return self.output.emit(data, step, effects, is_awaited)

@@ -30,6 +30,7 @@ class Callers:
         self.root_calls: set[str] = set()
         """The calls that earlier attempts have noted in the lane of the handler."""
         self._cancelled_lanes: set[str] = set()
+        self._has_threads = False
         self._driver = driver
         self._branches = WeakKeyDictionary[object, int]()
 
@@ -43,6 +44,7 @@ class Callers:
         """The caller holds the lock."""
         driver = self._driver
         id = driver.next_id()
+        self._has_threads |= threading.get_ident() != driver.main_thread
         lane = self.lane_of(task)
         if lane == _STRAY_LANE and f"{kind} {name}" in self.root_calls:
             lane = ROOT_LANE
@@ -62,6 +64,11 @@ class Callers:
             possible_parents=driver.scopes.possible_parents,
             branch=self._branch_of(is_async, id),
         )
+
+    def may_have_other_branch(self) -> bool:
+        """A parallel thread can be between two of its calls, so it counts even while none is open."""
+        self._has_threads |= threading.get_ident() != self._driver.main_thread
+        return self._has_threads or bool(self._driver.pending)
 
     def note_activity(self) -> None:
         """The caller holds the lock."""
