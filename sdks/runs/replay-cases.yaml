@@ -243,6 +243,13 @@
       - finish 1 once slow => deliver 1; close handover
     - - outcome once slow; call 1 once slow => rest; timer 3000
 
+- name: a shutdown keeps an error that still waits for its turn
+  attempts:
+    - - call 1 once card; call 2 once mail => start 1; start 2
+      - finish 2 once mail => deliver 2
+    - - call 1 once card; leave => start 1
+      - finish 1 error card error="new" => keep 1 true; close handover
+
 - name: an effect that outlasts the drain is cut off
   attempts:
     - - call 1 once pay; end => start 1

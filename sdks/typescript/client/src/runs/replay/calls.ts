@@ -154,6 +154,13 @@ export class Calls {
       if (setback.tick === tick && causes.includes(setback.call.id)) setback.isFinal = setback.wasFinal;
   }
 
+  /** Their functions have run, so the next worker must not call them again. */
+  keepUndeliveredErrors(): void {
+    for (const call of this.ready)
+      if (call.kind === 'once' && this.outcomeOf(call)?.error === 'new')
+        this.act({ type: 'keep', id: call.id, isTentative: true });
+  }
+
   revokeUnhandled(causes: readonly number[]): void {
     for (const lane of this.lanes.values()) lane.revokeUnhandled(causes);
   }

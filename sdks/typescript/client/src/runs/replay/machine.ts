@@ -340,6 +340,7 @@ export class ReplayMachine {
   private close(closing: Closing): void {
     const { calls, result } = this;
     if (result?.causes) calls.revokeUnhandled(result.causes);
+    else if (closing.as === 'handover' || closing.as === 'suspension') calls.keepUndeliveredErrors();
     const keepsWaiting =
       closing.as === 'handover' && (closing.delayMs !== undefined || [...calls.open.values()].some(isWait));
     if (keepsWaiting && !calls.work.isUnderWay && this.status !== 'waking') this.rest();

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from typing import Literal, NamedTuple
 
 from .lane import Call, Lane, Moment, Setback
-from .messages import Abort, Act, CallEvent, CallKind, Deliver, Note, Outcome, Start
+from .messages import Abort, Act, CallEvent, CallKind, Deliver, Keep, Note, Outcome, Start
 from .work import StartedWork
 
 # The kinds of outcomes after which a wait may be the loser of a race.
@@ -173,6 +173,12 @@ class Calls:
         for setback in self.setbacks if causes else ():
             if setback.at.tick == tick and setback.call.id in causes:
                 setback.is_final = setback.was_final
+
+    def keep_undelivered_errors(self) -> None:
+        """Their functions have run, so the next worker must not call them again."""
+        for call in self._ready:
+            if call.kind == "once" and (outcome := self._outcome_of(call)) and outcome.error == "new":
+                self._act(Keep(call.id, is_tentative=True))
 
     def revoke_unhandled(self, causes: Sequence[int]) -> None:
         for lane in self._lanes.values():

@@ -386,6 +386,8 @@ class ReplayMachine:
         calls = self._calls
         if self._result and self._result.causes is not None:
             calls.revoke_unhandled(self._result.causes)
+        elif closing.as_ in ("handover", "suspension"):
+            calls.keep_undelivered_errors()
         keeps_waiting = closing.as_ == "handover" and (closing.delay_ms is not None or bool(calls.waits))
         if keeps_waiting and not calls.work.is_under_way and self._status != "waking":
             self._rest()
