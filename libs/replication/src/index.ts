@@ -97,3 +97,10 @@ export {
 } from './restore/meta-queries';
 export { OverlaidStore } from './restore/overlaid-store';
 export { rollForward, type RolledState, type RollTarget } from './restore/roll-forward';
+export type {
+  CheckpointDraft,
+  CheckpointFile,
+  Checkpoints,
+  CopyProgress,
+  OpenCheckpoint,
+} from './checkpoints';

@@ -127,6 +127,13 @@ export interface StateStore extends StateReader {
   flush(): Promise<void>;
   /** Approximate size on disk, in bytes. */
   bytes(): number;
+  /** The part of {@link bytes} that {@link NextGeneration.rowsFrom} shares instead of copying it. */
+  sharedBytes?(): number;
+  /**
+   * Creates a durable checkpoint in a new folder, from hard links where the file system allows them. Its files also contain
+   * deleted rows. No write may be in progress or begin until it resolves.
+   */
+  checkpoint?(folder: string): Promise<void>;
   /** Number of open scans and pinned rows. They fail once the store is closed. */
   readonly openReads: number;
   close(): Promise<void>;
@@ -147,6 +154,11 @@ export class StateDiskFull extends Error {
 /** A group's next state, built beside the current one, for example from a snapshot. */
 export interface NextGeneration {
   readonly store: StateStore;
+  /**
+   * Shares the large values of the current state with this empty one. Returns all rows of that state as of this call, in
+   * a form that is only valid for writing them to `store`.
+   */
+  rowsFrom?(current: StateStore): Iterable<readonly [key: Uint8Array, value: Uint8Array]>;
   /**
    * Makes the writes to `store` durable and makes it the current state, also after a crash. Rejects with
    * `UncertainInstall` if either state may be the current one after a crash: the process must then end without calling
