@@ -5,13 +5,9 @@ import { POOL_COMPRESSION, type Compression } from './compression';
 import { SnapshotCorruption } from './errors';
 import { MANIFEST_NAME, readManifest, writeManifest } from './manifest';
 import { PartFile } from './part-file';
+import { partName, UNFINISHED } from './part-names';
 import { readPart } from './read-part';
 import { completed, type SnapshotDisk } from './snapshot-disk';
-
-export const UNFINISHED = '.tmp';
-
-export const partName = (snapshotId: string, group: GroupId, revision?: number): string =>
-  `${snapshotId}.group-${group}${revision === undefined ? '' : `.${revision}`}`;
 
 export interface OpenArchiveOptions {
   /**

@@ -3,7 +3,8 @@ import type { SnapshotPart } from '#replication';
 import { StatePieces } from '#state-machine';
 import { SimDisk, diskError, seededRandom, sha256 } from '#testkit';
 import { FOLDER, diskOf, openOn, sampleState, take } from '../testing/sample';
-import { type Archive, partName } from './archive';
+import type { Archive } from './archive';
+import { partName } from './part-names';
 import { readPart } from './read-part';
 import type { SnapshotDisk } from './snapshot-disk';
 

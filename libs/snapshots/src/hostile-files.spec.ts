@@ -3,7 +3,7 @@ import type { GroupId } from '#contracts';
 import type { SnapshotRecord } from '#replication';
 import { SimDisk, sha256 } from '#testkit';
 import { FOLDER, openOn, sampleState, take } from '../testing/sample';
-import { partName } from './archive';
+import { partName } from './part-names';
 import { SnapshotCorruption } from './errors';
 import { exportSnapshot, readExported } from './export-file';
 import { readPart } from './read-part';

@@ -1,8 +1,10 @@
-export { Archive, openArchive, partName, type OpenArchiveOptions } from './archive';
+export { Archive, openArchive, type OpenArchiveOptions } from './archive';
 export { DEFLATE_OPTIONS, type Compression } from './compression';
 export { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 export { MANIFEST_FORMAT_VERSION, MANIFEST_NAME, readManifest } from './manifest';
 export { PART_FORMAT_VERSION, type PartTrailer } from './part-format';
+export { partName } from './part-names';
+export { partAsFile } from './part-as-file';
 export { readPart, type ReadPartOptions } from './read-part';
 export { completed, type DiskDone, type SnapshotDisk, type SnapshotFile } from './snapshot-disk';
 export { nodeFolders, type FolderDisk } from './folder-disk';

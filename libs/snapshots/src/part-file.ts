@@ -1,18 +1,12 @@
 import type { PartWriter, SnapshotPart } from '#replication';
 import type { StatePiece } from '#state-machine';
-import { type Compression, withoutCompression } from './compression';
-import { BlockKind, encodeBlockHeader, encodePreamble, encodeTrailer } from './part-format';
+import { BlockEncoder } from './block-encoder';
+import type { Compression } from './compression';
+import { encodePreamble } from './part-format';
 import { completed, type SnapshotDisk, type SnapshotFile } from './snapshot-disk';
 
 /** Bytes between two syncs, so that a sync of the log never queues behind a whole snapshot. */
 const SYNC_EVERY_BYTES = 4 * 1024 * 1024;
-
-/**
- * Random text, such as an image in base64, shrinks by only a quarter, and that takes most of the time of a snapshot. After a
- * piece that keeps more than this share of its size, some pieces are stored as they are.
- */
-const POOR_RATIO = 0.7;
-const UNCOMPRESSED_PIECES = 32;
 
 export interface PartFileOptions {
   readonly disk: SnapshotDisk;
@@ -31,11 +25,12 @@ export class PartFile implements PartWriter {
   private syncedTo = 0;
   private pending: Promise<void> = Promise.resolve();
   private isOpen = true;
-  private piecesToStore = 0;
+  private readonly blocks: BlockEncoder;
 
   /** Throws when the file exists or cannot be created. */
   constructor(private readonly options: PartFileOptions) {
     this.file = options.disk.create(options.path);
+    this.blocks = new BlockEncoder(options.compression);
   }
 
   get writtenBytes(): number {
@@ -44,28 +39,17 @@ export class PartFile implements PartWriter {
 
   async write(piece: StatePiece): Promise<void> {
     const before = this.pending;
-    const compressed = this.compress(piece.bytes);
-    this.pending = before.then(async () => {
-      const stored = await compressed;
-      const header = {
-        kind: BlockKind.rows,
-        rows: piece.rows,
-        rawBytes: piece.bytes.length,
-        storedBytes: stored.length,
-      };
-      await this.append([encodeBlockHeader(header, stored), stored]);
-    });
+    const block = this.blocks.rows(piece);
+    this.pending = before.then(async () => this.append(await block));
     // Later calls await both promises. Until then, a rejection must not end the process as unhandled.
-    compressed.catch(() => undefined);
+    block.catch(() => undefined);
     this.pending.catch(() => undefined);
     await before;
   }
 
   async finish(part: Omit<SnapshotPart, 'bytes'>): Promise<SnapshotPart> {
     const end = this.pending.then(async () => {
-      const stored = encodeTrailer({ snapshotId: this.options.snapshotId, part });
-      const header = { kind: BlockKind.end, rows: 0, rawBytes: stored.length, storedBytes: stored.length };
-      await this.append([encodeBlockHeader(header, stored), stored]);
+      await this.append(this.blocks.end({ snapshotId: this.options.snapshotId, part }));
       await this.sync();
     });
     this.pending = end;
@@ -80,13 +64,6 @@ export class PartFile implements PartWriter {
     this.isOpen = false;
     await this.pending.catch(() => undefined);
     this.file.close();
-  }
-
-  private async compress(bytes: Uint8Array): Promise<Uint8Array> {
-    if (this.piecesToStore-- > 0) return withoutCompression(bytes);
-    const stored = await this.options.compression.deflate(bytes);
-    if (stored.length > POOR_RATIO * bytes.length) this.piecesToStore = UNCOMPRESSED_PIECES;
-    return stored;
   }
 
   private async append(parts: readonly Uint8Array[]): Promise<void> {

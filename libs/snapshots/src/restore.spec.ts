@@ -13,7 +13,7 @@ import {
   stateHistory,
 } from '#testkit';
 import { FOLDER, openOn, take } from '../testing/sample';
-import { partName } from './archive';
+import { partName } from './part-names';
 import { readPart } from './read-part';
 
 const seed = Number(process.env['PROPERTY_SEED'] ?? 20261123);

@@ -3,8 +3,9 @@ import { link, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { META_GROUP, type GroupId } from '#contracts';
 import { shardFor, type SnapshotRecord } from '#replication';
-import { UNFINISHED, openArchive, partName, withParts, type Archive } from './archive';
+import { openArchive, withParts, type Archive } from './archive';
 import { MANIFEST_NAME } from './manifest';
+import { partName, UNFINISHED } from './part-names';
 import type { SnapshotDisk } from './snapshot-disk';
 
 // The first shard of a node stores its data in the data folder itself, the others in `shards/<number>/`. Each has the

@@ -9,10 +9,11 @@ export interface SnapshotPart {
   readonly term: Term;
   /** Commit position of its newest change. */
   readonly commitSeq: CommitSeq;
+  /** 0 while it has no digest. */
   readonly rows: number;
-  /** Size of its file. */
+  /** Size of its files, including those that it shares. */
   readonly bytes: number;
-  /** Digest of all of its rows; the same on every replica. */
+  /** Digest of all of its rows; the same on every replica. Empty until the rows of a checkpoint have been read. */
   readonly digest: string;
   /** The number of times that it was rewritten without erased data. The log doesn't continue such a part. */
   readonly revision?: number;
@@ -23,6 +24,17 @@ export interface SnapshotPart {
    * command has this time, and other replicas have other parts.
    */
   readonly asOfMs?: number;
+  /** Set if the part is a checkpoint instead of a file of rows. */
+  readonly checkpoint?: PartCheckpoint;
+  /** Set if a checkpoint has failed its verification. */
+  readonly isCorrupt?: true;
+}
+
+export interface PartCheckpoint {
+  /** The number of times that its tables were copied. With 0 they are those of a state, and contain deleted rows. */
+  readonly generation: number;
+  /** Set if it shares no file with its state. */
+  readonly isDetached?: true;
 }
 
 /** A named snapshot on this node, with a part for each group that the node held. */
