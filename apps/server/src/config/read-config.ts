@@ -1,6 +1,7 @@
 import { LIMITS } from '#contracts';
 import { dataDirOf } from './data-dir';
 import { type FileBudget, fileBudget, MOST_OPEN_FILES } from './file-budget';
+import { diskBytesOf, logBudget } from './log-budget';
 import { isLoopback } from './loopback';
 import { availableBytes } from './memory-budget';
 import { natsConfig } from './nats-config';
@@ -26,10 +27,12 @@ export function readConfig(environment: NodeJS.ProcessEnv, openFiles = MOST_OPEN
   const homeGroups =
     read('RAFT_GROUPS') ?? Math.min(MAX_HOME_GROUPS, Math.max(1, clusterNodes.length) * shards);
   const walSegmentBytes = read('WAL_SEGMENT_BYTES') ?? 67_108_864;
-  const walRetentionBytes = read('WAL_RETENTION_BYTES') ?? 1_073_741_824;
+  const dataDir = dataDirOf(environment);
+  const walRetentionBytes =
+    read('WAL_RETENTION_BYTES') ?? logBudget(diskBytesOf(dataDir), walSegmentBytes, shards);
   const files = fileBudget(openFiles, homeGroups / shards, walRetentionBytes / shards / walSegmentBytes);
   const config: ServerConfig = {
-    dataDir: dataDirOf(environment),
+    dataDir,
     region: read('REGION') ?? self?.region ?? 'local',
     nodeId,
     devMode,
