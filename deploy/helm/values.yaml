@@ -82,8 +82,8 @@ persistence:
   # The persistentVolumeClaimRetentionPolicy of the StatefulSet. By default, Kubernetes keeps the volumes.
   retentionPolicy: {}
 
-# A CronJob that requests named snapshots at fixed times; env.SNAPSHOT_KEEP limits their number. Nodes also take
-# snapshots without it, every env.SNAPSHOT_INTERVAL.
+# A CronJob that takes scheduled snapshots at fixed times. Nodes keep env.SNAPSHOT_KEEP of them (7 by default), or fewer
+# on a small disk. They also take snapshots without the job, every env.SNAPSHOT_INTERVAL.
 snapshots:
   enabled: false
   schedule: '17 * * * *'

@@ -76,6 +76,7 @@ export type {
   HeldGroup,
   NodeManifest,
   SnapshotOperations,
+  SnapshotPrefix,
 } from './features/snapshots/snapshot-operations';
 export {
   beginAlone,

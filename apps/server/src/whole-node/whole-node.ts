@@ -9,6 +9,7 @@ import {
   type LogSegment,
   type NodeManifest,
   type ReadinessCheck,
+  type SnapshotPrefix,
   type SnapshotRecord,
 } from '#replication';
 import { SHARDS_FOLDER, joinRecords } from '#snapshots';
@@ -95,8 +96,8 @@ export class WholeNode {
   }
 
   /** Resolves once every shard has stored its parts. */
-  async takeSnapshot(): Promise<SnapshotRecord> {
-    const record = await this.engine.snapshots.take();
+  async takeSnapshot(kind: SnapshotPrefix): Promise<SnapshotRecord> {
+    const record = await this.engine.snapshots.take(kind);
     await this.shards.each(async (shard) => {
       let deadlineMs = performance.now() + SNAPSHOT_TIMEOUT_MS;
       while (shard !== this.shards.own && !(await this.hasSnapshot(shard, record.snapshotId))) {

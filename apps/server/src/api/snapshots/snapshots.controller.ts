@@ -29,11 +29,19 @@ export class SnapshotsController {
   @Route('POST /admin/snapshot', {
     capability: 'ADMIN',
     summary: 'Create a named snapshot on every node; returns once it is on the disk of this node',
+    // A query parameter would make the route refuse unknown ones, which earlier releases accept.
+    headers: [
+      {
+        name: 'Snapshot-Kind',
+        description: 'scheduled: the nodes delete it like their own scheduled snapshots',
+        example: 'scheduled',
+      },
+    ],
     response: SnapshotView,
     errors: ['overloaded', 'not_ready', 'storage_full'],
   })
-  take(_: HttpRequest, reply: FastifyReply): Promise<SnapshotView | undefined> {
-    return this.snapshots.take(reply);
+  take({ headers }: HttpRequest, reply: FastifyReply): Promise<SnapshotView | undefined> {
+    return this.snapshots.take(headers['snapshot-kind'] === 'scheduled' ? 'auto' : 'snap', reply);
   }
 
   @Route('GET /admin/snapshots', {

@@ -1,7 +1,14 @@
 import { Injectable } from '@nestjs/common';
 import type { FastifyReply } from 'fastify';
 import { META_GROUP } from '#contracts';
-import { gapsOf, isComplete, type LogSegment, type NodeManifest, type SnapshotRecord } from '#replication';
+import {
+  gapsOf,
+  isComplete,
+  type LogSegment,
+  type NodeManifest,
+  type SnapshotRecord,
+  type SnapshotPrefix,
+} from '#replication';
 import { PART_FORMAT_VERSION } from '#snapshots';
 import { STATE_FORMAT_VERSION } from '#state-machine';
 import { FORMAT_VERSION } from '#wal';
@@ -27,8 +34,8 @@ export class SnapshotsService {
     private readonly authorizer: Authorizer,
   ) {}
 
-  take(reply: FastifyReply): Promise<SnapshotView | undefined> {
-    const taken = this.node.takeSnapshot().then((record) => {
+  take(kind: SnapshotPrefix, reply: FastifyReply): Promise<SnapshotView | undefined> {
+    const taken = this.node.takeSnapshot(kind).then((record) => {
       if (!isComplete(record)) throw incompleteSnapshot(record);
       return snapshotResponse(record);
     });
