@@ -1,5 +1,5 @@
 import { promisify } from 'node:util';
-import { gunzip, gzip } from 'node:zlib';
+import { constants, gunzip, gzip } from 'node:zlib';
 import { ByteReader, ByteWriter, commandTime } from '#codec';
 import { EntryKind, type LogEntry, type LogIndex, type Term } from '#contracts';
 import { isRecordedRows } from '#state-machine';
@@ -9,6 +9,7 @@ import { BackupCorruption, BackupFormatUnsupported } from './errors';
 const SEGMENT_VERSION = 2;
 const MAGIC = Uint8Array.from([0x41, 0x53, 0x4c, 0x4f, 0x47]);
 const FIRST_BYTES = 1024 * 1024;
+const SAMPLE_BYTES = 128 * 1024;
 
 const compress = promisify(gzip);
 const decompress = promisify(gunzip);
@@ -21,7 +22,7 @@ export const entryTime = ({ kind, data }: LogEntry): number =>
   kind === EntryKind.normal && data.length > 0 ? commandTime(data) : 0;
 
 /** Encodes consecutive entries of one group's log. */
-export function encodeSegment(entries: readonly LogEntry[]): Promise<Uint8Array> {
+export async function encodeSegment(entries: readonly LogEntry[]): Promise<Uint8Array> {
   const writer = new ByteWriter(FIRST_BYTES);
   writer.raw(MAGIC);
   writer.u8(entries.some(hasRecordedRows) ? SEGMENT_VERSION : 1);
@@ -32,7 +33,17 @@ export function encodeSegment(entries: readonly LogEntry[]): Promise<Uint8Array>
     writer.sized(data);
   }
   // The data of commands is mostly JSON, for which the fastest level is nearly as good as the others.
-  return compress(writer.view(), { level: 1 });
+  return compress(writer.view(), { level: 1, strategy: await strategyFor(writer.view()) });
+}
+
+/** Random text, such as embeddings in base64, has no repetitions. The search for them would take most of an upload's time. */
+async function strategyFor(bytes: Uint8Array): Promise<number> {
+  const { Z_DEFAULT_STRATEGY, Z_HUFFMAN_ONLY } = constants;
+  if (bytes.length < 4 * SAMPLE_BYTES) return Z_DEFAULT_STRATEGY;
+  const sample = bytes.subarray(bytes.length >> 1).subarray(0, SAMPLE_BYTES);
+  const withSearch = await compress(sample, { level: 1 });
+  const without = await compress(sample, { level: 1, strategy: Z_HUFFMAN_ONLY });
+  return without.length <= withSearch.length ? Z_HUFFMAN_ONLY : Z_DEFAULT_STRATEGY;
 }
 
 /** Throws {@link BackupCorruption} if the object is not a segment. `key` is only for the message. */
