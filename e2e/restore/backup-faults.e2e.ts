@@ -98,6 +98,25 @@ describe('a backup', () => {
     expect(Math.max(...ranges.map((range) => Date.parse(range.until)))).toBeLessThan(laterMs);
   });
 
+  test.each(['its limit', 'an operator'])(
+    'gets the entries that %s trims between two uploads',
+    async (cause) => {
+      const { folder, url, client } = await start({
+        BACKUP_INTERVAL: '3600',
+        WAL_SEGMENT_BYTES: '1MiB',
+        WAL_RETENTION_BYTES: cause === 'its limit' ? '3MiB' : '1GiB',
+      });
+      const first = newCanary();
+      await client.put('a', { body: first });
+      for (let at = 0; at < 10; at++) await client.put('a', { body: 'x'.repeat(500_000) });
+      if (cause === 'an operator')
+        await admin(url, 'POST', `trim-wal?snapshot_id=${(await takeSnapshot(url)).snapshot_id}`);
+      await until('the upload', () =>
+        segmentsIn(folder).some((file) => gunzipSync(readFileSync(file)).includes(first)),
+      );
+    },
+  );
+
   test('has the first moments of a new group, also if a snapshot precedes its first upload', async () => {
     const { folder, server, url, client } = await start();
     await backedUp([url]);

@@ -6,10 +6,12 @@ import { putVerified, type BackupTarget } from './target';
 
 /** Maximum size of an object, before compression. */
 export const OBJECT_BYTES = 8 * 1024 * 1024;
+/** The count in the keys of all pieces but the last, because a stream has no size in advance. */
+const MORE_PIECES = 0;
 
 /**
- * Uploads the file of a snapshot's part, and resolves with the keys of its pieces. If the file is deleted or replaced
- * during the upload, removes the pieces and rejects: it may contain data that had to be erased.
+ * Uploads a part from a stream of its file, and resolves with the keys of its pieces. If the stream throws, the part stays
+ * incomplete: the last piece is only stored after the end of the stream.
  */
 export async function uploadPart(
   {
@@ -18,18 +20,27 @@ export async function uploadPart(
     group,
   }: { readonly target: BackupTarget; readonly clusterId: string; readonly group: GroupId },
   name: SnapshotName & { readonly revision?: Revision },
-  { path, bytes }: { readonly path: string; readonly bytes: number },
+  file: AsyncIterable<Uint8Array>,
 ): Promise<readonly string[]> {
-  const count = Math.ceil(bytes / OBJECT_BYTES);
-  const keys = Array.from({ length: count }, (_, at) => pieceKey(clusterId, group, name, at, count));
-  for (const [at, key] of keys.entries()) {
-    const piece = await readPiece(path, at * OBJECT_BYTES, bytes);
-    if (piece === undefined) {
-      for (const stored of keys.slice(0, at)) await target.remove(stored);
-      throw new Error(`the snapshot ${name.snapshotId} was deleted or rewritten during its upload`);
+  const keys: string[] = [];
+  const piece = Buffer.allocUnsafe(OBJECT_BYTES);
+  let filled = 0;
+  const store = async (count: number): Promise<void> => {
+    const key = pieceKey(clusterId, group, name, keys.length, count);
+    await putVerified(target, key, piece.subarray(0, filled));
+    keys.push(key);
+    filled = 0;
+  };
+  for await (const chunk of file) {
+    for (let at = 0; at < chunk.length;) {
+      if (filled === OBJECT_BYTES) await store(MORE_PIECES);
+      const fitting = chunk.subarray(at, at + OBJECT_BYTES - filled);
+      piece.set(fitting, filled);
+      filled += fitting.length;
+      at += fitting.length;
     }
-    await putVerified(target, key, piece);
   }
+  await store(keys.length + 1);
   return keys;
 }
 
@@ -48,22 +59,5 @@ export async function downloadPart(
     }
   } finally {
     await file.close();
-  }
-}
-
-/** Opens the file for each piece, so that a deleted snapshot is noticed. Returns `undefined` unless it has this size. */
-async function readPiece(path: string, position: number, bytes: number): Promise<Uint8Array | undefined> {
-  const file = await open(path, 'r').catch((error: NodeJS.ErrnoException) => {
-    if (error.code === 'ENOENT') return undefined;
-    throw error;
-  });
-  try {
-    if (file === undefined || (await file.stat()).size !== bytes) return undefined;
-    const piece = new Uint8Array(Math.min(OBJECT_BYTES, bytes - position));
-    const { bytesRead } = await file.read(piece, 0, piece.length, position);
-    if (bytesRead !== piece.length) throw new Error(`${path} is shorter than expected`);
-    return piece;
-  } finally {
-    await file?.close();
   }
 }

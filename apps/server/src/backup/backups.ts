@@ -23,7 +23,7 @@ import { shareOf } from './shares';
 import { Uploader } from './uploader';
 
 /**
- * Copies the cluster to storage outside of it: the newest named snapshot, and in each interval the new entries of the
+ * Copies the cluster to storage outside of it: a named snapshot each day, and in each interval the new entries of the
  * log. A node only writes to the target of its own region. The nodes of a region hold no namespace that is pinned to
  * others, so its target doesn't either.
  */

@@ -1,4 +1,3 @@
-import path from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import {
   FIRST_INDEX,
@@ -10,35 +9,22 @@ import {
   prune,
   putVerified,
   segmentKey,
-  uploadPart,
-  type BackupTarget,
   type StoredGroup,
 } from '#backup';
-import { META_GROUP, type GroupId, type LogEntry, type LogIndex } from '#contracts';
-import type { NodeManifest, SnapshotOperations, SnapshotPart, SnapshotRecord } from '#replication';
-import { partName } from '#snapshots';
+import { META_GROUP, type LogEntry, type LogIndex } from '#contracts';
+import type { NodeManifest } from '#replication';
+import { BaseSchedule, type BaseScheduleOptions } from './base-schedule';
+import { BaseUpload, usableParts, type BaseUploadOptions, type LocalPart } from './base-upload';
 import { NamespaceRemoval, isRemoved, type NamespaceRemovalOptions } from './namespace-removal';
 
 /** Size of log entries that are read from the disk without a break. */
 const READ_BYTES = 512 * 1024;
 const HOUR_MS = 3_600_000;
-/** Longer than the default interval of scheduled snapshots, so that those normally suffice. */
-const MAX_BASE_AGE_MS = 25 * HOUR_MS;
 
-export interface GroupBackupOptions {
-  readonly target: BackupTarget;
-  readonly clusterId: string;
-  readonly group: GroupId;
-  readonly snapshots: SnapshotOperations;
-  /** Folder of this node's named snapshots. */
-  readonly folder: string;
-  /** Time for which every moment can be restored; 0 keeps all. */
-  readonly retentionMs: number;
-  /** Returns the start of that time, or the last moment at which all groups can be restored if that is earlier. */
+export interface GroupBackupOptions extends BaseUploadOptions, BaseScheduleOptions {
+  /** Returns the start of the retention, or the last moment at which all groups can be restored if that is earlier. */
   readonly keptFromMs: () => Promise<number>;
   readonly nowMs: () => number;
-  /** Aborted when the engine stops. */
-  readonly signal: AbortSignal;
   readonly removal: Pick<NamespaceRemovalOptions, 'folder' | 'memory' | 'skippedEntries' | 'onCorrupt'>;
 }
 
@@ -56,7 +42,7 @@ class Queue {
 }
 
 /**
- * One group's data in a target: its parts of named snapshots, and its log. All replicas have the same entries, so
+ * One group's data in a target: its bases, which are parts of named snapshots, and its log. All replicas have the same entries, so
  * another node can continue at any time, and two nodes that upload the same group do no harm.
  */
 export class GroupBackup {
@@ -68,12 +54,27 @@ export class GroupBackup {
   private readonly log = new Queue();
   /** Work on snapshots and old objects. It may take longer than an interval, so the log doesn't wait for it. */
   private readonly slow = new Queue();
+  private readonly schedule: BaseSchedule;
+  private readonly base: BaseUpload;
   private readonly startedMs = performance.now();
   private pruneAtMs = 0;
   private leftovers: ReadonlySet<string> = new Set();
 
   constructor(private readonly options: GroupBackupOptions) {
     this.stored = { group: options.group, snapshots: [], segments: [], removals: [], leftovers: [] };
+    this.schedule = new BaseSchedule(options);
+    this.base = new BaseUpload(options);
+  }
+
+  /** See {@link BaseUpload}. */
+  holds(snapshotId: string): boolean {
+    return this.base.held === snapshotId;
+  }
+
+  /** Lists the target again, and resolves with the last entry that any node has uploaded. */
+  async refresh(): Promise<number> {
+    const { snapshots, segments } = await this.log.run(() => this.list());
+    return Math.max(segments.at(-1)?.last ?? 0, snapshots.at(-1)?.index ?? 0);
   }
 
   /** Whether the stored objects restore the state after an entry. */
@@ -111,42 +112,39 @@ export class GroupBackup {
         const first = (last + 1) as LogIndex;
         last = (last + entries.length) as LogIndex;
         const key = segmentKey(clusterId, group, first, last);
-        await putVerified(target, key, await encodeSegment(entries));
+        const segment = await encodeSegment(entries);
+        await putVerified(target, key, segment);
+        this.schedule.count(last, segment.length);
         const segments = [...this.stored.segments, { key, first, last }];
         this.stored = { ...this.stored, segments: segments.sort((left, right) => left.last - right.last) };
       }
-      this.last = last;
+      this.last = Math.max(last, this.last ?? 0) as LogIndex;
     });
   }
 
-  /** Uploads the newest part of a named snapshot, and deletes the objects that are past the retention. */
+  /** Uploads the newest snapshot if a base is due, and deletes the objects that are past the retention. */
   async maintain(manifest: NodeManifest): Promise<void> {
     if (this.slow.length > 0) return;
     await this.slow.run(async () => {
       const newest = this.newestPart(manifest);
-      const isNew =
-        newest !== undefined &&
-        this.isUseful(newest.part) &&
-        (await this.options.snapshots.isIntact(newest.record.snapshotId, newest.part));
-      if (isNew) await this.uploadBase(newest.record, newest.part);
+      const isNew = newest !== undefined && (await this.uploadIfWanted(newest));
       if (isNew || performance.now() >= this.pruneAtMs) await this.prune();
     });
   }
 
-  /**
-   * Whether only a new snapshot helps: none leads to the newest entry, or the newest one is so old that the entries
-   * after it, which may have been erased since, would stay far beyond the retention.
-   */
+  /** Whether only a new snapshot helps: no base leads to the newest entry, or the newest base is overdue. */
   needsSnapshot(manifest: NodeManifest): boolean {
     const { last } = this;
-    const coming = this.newestPart(manifest)?.part;
+    const { group, nowMs } = this.options;
+    const coming = this.newestPart(manifest);
     if (last === undefined || this.slow.length > 0) return false;
-    if (coming !== undefined && (coming.index > last || this.isUseful(coming))) return false;
+    if (coming !== undefined && (coming.part.index > last || this.isWanted(coming))) return false;
     if (!this.restores(last)) return true;
     const { index = last, snapshot } = basesOf(this.stored).at(-1) ?? {};
-    const { retentionMs, nowMs } = this.options;
+    // Each snapshot adds an entry to every group. If those counted, idle groups would cause each other's bases.
+    const namings = usableParts(manifest, group).filter(({ part }) => part.index > index).length;
     const ageMs = snapshot ? nowMs() - snapshot.createdMs : performance.now() - this.startedMs;
-    return retentionMs > 0 && index < last && ageMs > Math.min(retentionMs / 2, MAX_BASE_AGE_MS);
+    return index + namings < last && this.schedule.isOverdue(ageMs);
   }
 
   /** Resolves once no object contains the namespace as it was before an entry. */
@@ -172,31 +170,22 @@ export class GroupBackup {
     return Math.max(0, ...this.stored.removals.map(({ before }) => before));
   }
 
-  /** The log doesn't continue a part that was rewritten without some data. An earlier part is not of its snapshot's time. */
-  private newestPart({ snapshots, clusterId }: NodeManifest): LocalPart | undefined {
-    return snapshots
-      .filter((record) => record.clusterId === clusterId)
-      .flatMap((record) => record.parts.map((part) => ({ record, part })))
-      .filter(({ part }) => part.asOfMs === undefined)
-      .findLast(
-        ({ part }) => part.group === this.options.group && part.revision === undefined && !part.isOutvoted,
-      );
+  private newestPart(manifest: NodeManifest): LocalPart | undefined {
+    return usableParts(manifest, this.options.group).at(-1);
   }
 
-  /** The log up to a snapshot comes first. Otherwise, entries could follow that had to be erased before it. */
-  private isUseful({ index }: SnapshotPart): boolean {
+  private isWanted({ record: { createdMs }, part: { index, bytes } }: LocalPart): boolean {
     const { last = 0 as LogIndex } = this;
-    const isOutdated = this.stored.snapshots.some((one) => one.isComplete && one.index >= index);
-    return !isOutdated && index >= this.removedBefore && index <= last && this.continues(index, last);
+    const isContinued = index >= this.removedBefore && index <= last && this.continues(index, last);
+    return isContinued && this.schedule.wants(this.stored, { createdMs, index, bytes });
   }
 
-  private async uploadBase(
-    { snapshotId, createdMs }: SnapshotRecord,
-    { index, bytes }: SnapshotPart,
-  ): Promise<void> {
-    const { group, folder } = this.options;
-    const file = { path: path.join(folder, partName(snapshotId, group)), bytes };
-    await uploadPart(this.options, { snapshotId, createdMs, index }, file);
+  private async uploadIfWanted(local: LocalPart): Promise<boolean> {
+    // The log up to a snapshot comes first. Otherwise, entries could follow that had to be erased before it.
+    if (this.last !== undefined && local.part.index > this.last) await this.uploadLog(local.part.index);
+    if (!this.isWanted(local)) return false;
+    await this.refresh();
+    return this.isWanted(local) && this.base.run(local, this.stored);
   }
 
   /** The listings also reveal objects that were deleted by others. */
@@ -232,11 +221,6 @@ export class GroupBackup {
     }
     return entries;
   }
-}
-
-interface LocalPart {
-  readonly record: SnapshotRecord;
-  readonly part: SnapshotPart;
 }
 
 export const pruneIntervalMs = (retentionMs: number): number =>

@@ -1,3 +1,4 @@
+import { createReadStream } from 'node:fs';
 import { mkdir, mkdtemp, readFile, rm } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
@@ -129,7 +130,7 @@ describe('the removal of a namespace from a backup', () => {
     const pieces = new StatePieces(store, digest);
     const piece = pieces.next();
     await writer.write(piece);
-    const { bytes } = await writer.finish({
+    await writer.finish({
       group: GROUP,
       index,
       term,
@@ -137,7 +138,7 @@ describe('the removal of a namespace from a backup', () => {
       rows: piece.rows,
       digest: pieces.digest,
     });
-    const file = { path: `${path.join(dir, partName(snapshotId, GROUP))}.tmp`, bytes };
+    const file = createReadStream(`${path.join(dir, partName(snapshotId, GROUP))}.tmp`);
     await uploadPart(
       { target, clusterId: CLUSTER, group: GROUP },
       { snapshotId, createdMs: index, index },

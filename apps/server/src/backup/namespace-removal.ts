@@ -1,3 +1,4 @@
+import { createReadStream } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
 import {
   BackupCorruption,
@@ -118,7 +119,8 @@ export class NamespaceRemoval {
       const file = await this.replay.rewriteBase();
       if (snapshot === undefined || file === undefined) continue;
       const name = { ...snapshot, revision: this.revision };
-      this.written.push(...(await uploadPart({ target, clusterId, group: stored.group }, name, file)));
+      const place = { target, clusterId, group: stored.group };
+      this.written.push(...(await uploadPart(place, name, createReadStream(file))));
     }
   }
 

@@ -3,10 +3,10 @@ import { listGroup } from '#backup';
 import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
 import type { BackupPort } from '#replication';
 import { isRemoved } from './namespace-removal';
-import { groupsIn, lastToSave, shareOf } from './shares';
+import { dutyToSave, groupsIn, shareOf } from './shares';
 import type { BackupContext, Uploader } from './uploader';
 
-/** A target that fails for longer must not hold up an erasure or a move. */
+/** A target that fails for longer must not hold up an erasure, a move or the trimming of the log. */
 const PATIENCE_MS = 30_000;
 const RETRY_MS = 1_000;
 
@@ -26,6 +26,15 @@ export class NodeRequests implements BackupPort {
 
   saveLog(group: GroupId, through: LogIndex): ReturnType<BackupPort['saveLog']> {
     return this.resultOf(this.saves, `${group}`, through, () => this.save(group, through)) ?? 'waiting';
+  }
+
+  async tryToSaveLog(group: GroupId, through: LogIndex): Promise<void> {
+    const attempt = this.upload(group, through).catch(this.options.failed);
+    await Promise.race([attempt, setTimeout(PATIENCE_MS, undefined, { ref: false })]);
+  }
+
+  holdsPart(snapshotId: string, group: GroupId): boolean {
+    return this.options.uploader.holdsPart(snapshotId, group);
   }
 
   removeNamespace(group: GroupId, ns: string, before: LogIndex): boolean {
@@ -57,19 +66,19 @@ export class NodeRequests implements BackupPort {
     return undefined;
   }
 
-  /** The node that uploads the group deletes its entries only after the same call, so others rarely have work. */
   private async save(group: GroupId, through: LogIndex): Promise<'saved' | 'lost' | undefined> {
-    const { engine, config, logger, uploader, signal, failed } = this.options;
-    const untilMs = performance.now() + PATIENCE_MS;
+    const { logger, signal, failed } = this.options;
+    let untilMs = Infinity;
     do {
       try {
-        const view = await engine.cluster.view();
-        const last = lastToSave(view, { group, through }, config.region);
-        if (last !== undefined) await uploader.backupOf(view.clusterId, group).uploadLog(last);
+        await this.awaitUploader(group, through);
+        await this.upload(group, through);
         return 'saved';
       } catch (error) {
         failed(error);
       }
+      // The patience begins with the first failure, because a long upload before it was no failure.
+      untilMs = Math.min(untilMs, performance.now() + PATIENCE_MS);
       await this.pause(RETRY_MS);
       if (signal.aborted) return undefined;
     } while (performance.now() < untilMs);
@@ -78,6 +87,30 @@ export class NodeRequests implements BackupPort {
       'log entries must be deleted before they could be uploaded; the backup lacks the moments from its last upload to the next snapshot',
     );
     return 'lost';
+  }
+
+  /** Waits while another node is about to upload the entries, so that each is normally uploaded once. */
+  private async awaitUploader(group: GroupId, through: LogIndex): Promise<void> {
+    const { engine, config, uploader, signal } = this.options;
+    let listAtMs = 0;
+    for (; !signal.aborted; await this.pause(RETRY_MS)) {
+      const view = await engine.cluster.view();
+      if (dutyToSave(view, { group, through }, config.region) !== 'wait') return;
+      if (performance.now() < listAtMs) continue;
+      if ((await uploader.backupOf(view.clusterId, group).refresh()) >= through) return;
+      listAtMs = performance.now() + config.backupIntervalSeconds * 1_000;
+    }
+  }
+
+  private async upload(group: GroupId, through: LogIndex): Promise<void> {
+    const { engine, config, uploader, signal } = this.options;
+    signal.throwIfAborted();
+    const view = await engine.cluster.view();
+    const duty = dutyToSave(view, { group, through }, config.region);
+    if (duty === 'none') return;
+    const backup = uploader.backupOf(view.clusterId, group);
+    if (duty !== 'upload') await backup.refresh();
+    await backup.uploadLog(through);
   }
 
   /**

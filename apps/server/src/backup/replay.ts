@@ -96,7 +96,7 @@ export class Replay {
   }
 
   /** Writes the base without the namespace; `undefined` if it has no rows of it. Call it before {@link next}. */
-  async rewriteBase(): Promise<{ readonly path: string; readonly bytes: number } | undefined> {
+  async rewriteBase(): Promise<string | undefined> {
     const { snapshot } = this.base;
     if (snapshot === undefined || !this.rows.isFound) return undefined;
     const { group } = this.options.stored;
@@ -114,8 +114,8 @@ export class Replay {
         written.digest = digestOfPiece(written.digest, bytes, digest);
         await writer.write({ bytes, rows: kept.length, isLast: false });
       });
-      const { bytes } = await writer.finish({ ...part, ...written });
-      return { path: `${path.join(dir, partName(snapshot.snapshotId, group))}.tmp`, bytes };
+      await writer.finish({ ...part, ...written });
+      return `${path.join(dir, partName(snapshot.snapshotId, group))}.tmp`;
     } finally {
       await writer.close();
     }

@@ -1,6 +1,6 @@
 import type { GroupId, LogIndex } from '#contracts';
 import type { ClusterView } from '#replication';
-import { lastToSave, shareOf } from './shares';
+import { dutyToSave, shareOf } from './shares';
 
 const US = 'us-west-2';
 const EU = 'eu-west-1';
@@ -42,33 +42,29 @@ describe('the groups that a node uploads', () => {
 });
 
 /** Goal: every entry is uploaded before the last node that has it deletes it. */
-describe('the entries that node 2 saves before it deletes its log up to entry 50', () => {
-  function saved(first: { applied: number; floor?: number }, voters = [1, 2], regions?: string[]) {
+describe('before node 2 deletes its log up to entry 50, it', () => {
+  function duty(first: { applied: number; floor?: number }, voters = [1, 2], regions?: string[]) {
     const replicas = [
       { member: 1, ...first },
       { member: 2, applied: 60, floor: 10 },
     ];
     const groups = [{ group: 1, regions, replicas, wanted: { voters, learners: [] } }];
     const view = { ...viewOf(2), groups } as unknown as ClusterView;
-    return lastToSave(view, { group: 1 as GroupId, through: 50 as LogIndex }, US);
+    return dutyToSave(view, { group: 1 as GroupId, through: 50 as LogIndex }, US);
   }
 
-  test('are none if node 1, which uploads the group, has them', () => {
-    expect(saved({ applied: 50, floor: 10 })).toBeUndefined();
-    expect(saved({ applied: 50 })).toBeUndefined();
+  test('waits while node 1, which uploads the group, has that entry', () => {
+    expect(duty({ applied: 50, floor: 49 })).toBe('wait');
+    expect(duty({ applied: 50 })).toBe('wait');
   });
 
-  test('are those before the copy from which node 1 has started', () => {
-    expect(saved({ applied: 60, floor: 40 })).toBe(40);
-    expect(saved({ applied: 60, floor: 55 })).toBe(50);
+  test('completes the backup if node 1 lacks that entry, or if node 2 is leaving', () => {
+    expect(duty({ applied: 60, floor: 50 })).toBe('complete');
+    expect(duty({ applied: 49, floor: 0 })).toBe('complete');
+    expect(duty({ applied: 60, floor: 10 }, [1])).toBe('complete');
   });
 
-  test('are all if node 1 is behind, or if node 2 is leaving', () => {
-    expect(saved({ applied: 0, floor: 0 })).toBe(50);
-    expect(saved({ applied: 60, floor: 10 }, [1])).toBe(50);
-  });
-
-  test('are none if the group is pinned to another region', () => {
-    expect(saved({ applied: 0 }, [1], [EU])).toBeUndefined();
+  test('has no duty if the group is pinned to another region', () => {
+    expect(duty({ applied: 0 }, [1], [EU])).toBe('none');
   });
 });

@@ -42,25 +42,24 @@ export function groupsIn({ nodes, groups }: ClusterView, region: string): readon
 }
 
 /**
- * Returns the last entry that this node must upload before it deletes its log up to `through`. It leaves entries to the
- * node that uploads the group, unless that one lacks them: a replica that was just added has a copy of the state, but not
- * the log before it.
+ * Returns this node's duty before it deletes its log up to `through`:
+ *
+ * - `upload`: it uploads the group anyway.
+ * - `wait`: the node that uploads the group has the last of these entries, but may still fail before their upload.
+ * - `complete`: it uploads those that the target lacks. For example, a new replica has no log from before its copy.
  */
-export function lastToSave(
+export function dutyToSave(
   view: ClusterView,
   { group, through }: { readonly group: GroupId; readonly through: LogIndex },
   region: string,
-): LogIndex | undefined {
+): 'none' | 'upload' | 'wait' | 'complete' {
   const held = view.groups.find((one) => one.group === group);
-  if (held === undefined || !(held.regions?.includes(region) ?? true)) return undefined;
+  if (held === undefined || !(held.regions?.includes(region) ?? true)) return 'none';
   const member = holdersOf(view, held).find((node) => node.region === region)?.member;
-  const uploading = held.replicas.find((replica) => replica.member === member);
-  const isLeaving = !wantedOn(held).includes(view.member);
-  if (member === view.member || isLeaving || uploading === undefined || uploading.applied < through)
-    return through;
-  const ownFloor = held.replicas.find((replica) => replica.member === view.member)?.floor ?? 0;
-  const { floor = 0 } = uploading;
-  return floor > ownFloor ? (Math.min(floor, through) as LogIndex) : undefined;
+  if (member === view.member) return 'upload';
+  const { floor = 0, applied = 0 } = held.replicas.find((replica) => replica.member === member) ?? {};
+  const isStaying = wantedOn(held).includes(view.member);
+  return isStaying && floor < through && through <= applied ? 'wait' : 'complete';
 }
 
 /** Whether a replica is about to be deleted. A snapshot would lose its part. */

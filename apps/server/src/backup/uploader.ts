@@ -1,7 +1,9 @@
+import { createReadStream } from 'node:fs';
 import path from 'node:path';
 import { catalogOf, keysOf, type BackupTarget, type Mark } from '#backup';
 import { META_GROUP, type GroupId, type NodeName } from '#contracts';
 import { shardName, type ClusterView, type Engine } from '#replication';
+import { partName } from '#snapshots';
 import { memoryBudget, type ServerConfig } from '../config';
 import type { Logger } from '../logging';
 import { GroupBackup, pruneIntervalMs } from './group-backup';
@@ -34,7 +36,6 @@ export class Uploader {
   private readonly groups = new Map<GroupId, GroupBackup>();
   private progress: Progress | undefined;
   private maintaining: Promise<void> | undefined;
-  private taking: Promise<unknown> | undefined;
   private pruneAtMs = 0;
 
   constructor(private readonly options: UploaderOptions) {}
@@ -72,6 +73,10 @@ export class Uploader {
       .finally(() => (this.maintaining = undefined));
   }
 
+  holdsPart(snapshotId: string, group: GroupId): boolean {
+    return this.groups.get(group)?.holds(snapshotId) === true;
+  }
+
   backupOf(clusterId: string, group: GroupId): GroupBackup {
     const { target, engine, config, logger, signal, workFolder } = this.options;
     const cacheBytes = memoryBudget(config.memoryLimitBytes).blockCacheBytes;
@@ -83,7 +88,11 @@ export class Uploader {
         group,
         signal,
         snapshots: engine.snapshots,
-        folder: path.join(config.dataDir, 'snapshots'),
+        rowsOf: (snapshotId) =>
+          createReadStream(path.join(config.dataDir, 'snapshots', partName(snapshotId, group))),
+        skipped: config.raftSkipEntries
+          .filter((name) => name.startsWith(`${group}:`))
+          .map((name) => Number(name.split(':')[1])),
         retentionMs: config.backupRetentionSeconds * 1_000,
         keptFromMs: async () => (await this.progress?.keptFromMs()) ?? 0,
         nowMs: () => engine.time.logMs(),
@@ -102,28 +111,32 @@ export class Uploader {
     return backup;
   }
 
-  /** The meta group comes last, because a restore begins with it. */
   private async maintain(
     view: ClusterView,
     own: readonly GroupId[],
     available: readonly GroupId[],
   ): Promise<void> {
     const { engine, signal, failed, isResharding } = this.options;
-    const backups = [...own]
-      .sort((left, right) => right - left)
-      .flatMap((group) => this.groups.get(group) ?? []);
-    signal.throwIfAborted();
-    for (const backup of backups) await backup.maintain(await engine.snapshots.manifest()).catch(failed);
+    await this.maintainGroups(own);
     if (own.includes(META_GROUP)) await this.pruneEnded(view).catch(failed);
     signal.throwIfAborted();
     const manifest = await engine.snapshots.manifest();
     // A snapshot would lack an unavailable group again, so that group must not cause one after another.
     const isNeeded = available.some((group) => this.groups.get(group)?.needsSnapshot(manifest));
     if (isResharding() || hasLeavingReplicas(view) || !isNeeded) return;
-    this.taking ??= engine.snapshots
-      .take('base')
-      .catch(failed)
-      .finally(() => (this.taking = undefined));
+    await engine.snapshots.take('base');
+    // Until the next round, an erasure might rewrite the snapshot.
+    await this.maintainGroups(own);
+  }
+
+  /** The meta group comes last, because a restore begins with it. */
+  private async maintainGroups(own: readonly GroupId[]): Promise<void> {
+    const { engine, signal, failed } = this.options;
+    for (const group of own.toSorted((left, right) => right - left)) {
+      signal.throwIfAborted();
+      const manifest = await engine.snapshots.manifest();
+      await this.groups.get(group)?.maintain(manifest).catch(failed);
+    }
   }
 
   /** No node uploads a group that has ended or has left the region, so this one deletes it after the retention. */

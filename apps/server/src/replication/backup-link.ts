@@ -9,6 +9,14 @@ export class BackupLink implements BackupPort {
     return this.backups?.saveLog(group, through) ?? 'waiting';
   }
 
+  async tryToSaveLog(group: GroupId, through: LogIndex): Promise<void> {
+    await this.backups?.tryToSaveLog(group, through);
+  }
+
+  holdsPart(snapshotId: string, group: GroupId): boolean {
+    return this.backups?.holdsPart(snapshotId, group) ?? false;
+  }
+
   removeNamespace(group: GroupId, ns: string, before: LogIndex): boolean {
     return this.backups?.removeNamespace(group, ns, before) ?? false;
   }

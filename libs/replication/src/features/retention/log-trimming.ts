@@ -2,6 +2,7 @@ import { type GroupId, type LogIndex, type MemberId, META_GROUP } from '#contrac
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs, type ReplicaJobsOptions } from '../../group/replica-jobs';
 import type { Clock, LogStore } from '../../ports';
+import { BackupWait, type BackupWaitOptions } from './backup-wait';
 
 export interface LogTuning {
   /** A state is flushed after this many entries and commits, which limits the replay after a crash. */
@@ -19,7 +20,7 @@ export interface LogTuning {
   readonly logBytes: number;
 }
 
-export interface LogTrimmingOptions extends LogTuning, ReplicaJobsOptions {
+export interface LogTrimmingOptions extends LogTuning, ReplicaJobsOptions, BackupWaitOptions {
   readonly log: LogStore;
   readonly damaged: ReadonlyMap<GroupId, unknown>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -39,12 +40,14 @@ const STUCK_MS = 10_000;
 /** Flushes the state of every replica, and releases the part of the log before it. */
 export class LogTrimming {
   private readonly jobs: ReplicaJobs;
+  private readonly backup: BackupWait;
   private readonly floors = new WeakMap<Replica, LogIndex>();
   private readonly flushed = new WeakMap<Replica, { readonly index: number; readonly changes: number }>();
   private readonly needs = new WeakMap<Replica, ReadonlyMap<MemberId, FollowerNeed>>();
 
   constructor(private readonly options: LogTrimmingOptions) {
     this.jobs = new ReplicaJobs(options, (replica) => this.trim(replica));
+    this.backup = new BackupWait(options);
   }
 
   tick(): void {
@@ -72,7 +75,9 @@ export class LogTrimming {
     const stateBytes = log.space() === 'low' ? 0 : replica.store.bytes();
     const maxBacklogBytes = Math.max(this.options.logBytes, stateBytes);
     const needed = this.neededFrom(replica, maxBacklogBytes) - 1;
-    const upTo = Math.min(wanted, needed, this.options.trimmableTo(replica.group) ?? wanted);
+    const unneeded = Math.min(wanted, needed, this.options.trimmableTo(replica.group) ?? wanted);
+    if (unneeded <= floor) return;
+    const upTo = this.backup.trimmableTo(replica.group, unneeded as LogIndex);
     if (upTo <= floor) return;
     // Only entries that the state has on its own disk may leave the log.
     await replica.flush();

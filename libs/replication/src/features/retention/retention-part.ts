@@ -4,7 +4,7 @@ import { HistoryTrimming } from './history-trimming';
 import { LogTrimming, type LogTrimmingOptions, type LogTuning } from './log-trimming';
 import { Retention } from './retention';
 
-export interface RetentionSettings extends LogTuning {
+export interface RetentionSettings extends LogTuning, Pick<LogTrimmingOptions, 'backups'> {
   readonly housekeepingMs: number;
   readonly historyRetentionMs: number;
   readonly historyRetentionCommits: number;

@@ -1,12 +1,16 @@
 import type { GroupId, LogIndex } from '#contracts';
 
-/** The backups of this node's region. No call blocks: each starts its work, and the caller repeats it until that is done. */
+/** The backups of this node's region. A synchronous call only starts its work, and the caller repeats it until that is done. */
 export interface BackupPort {
   /**
    * Uploads the entries up to `through` that the backup lacks, before they leave this node's log. Returns `lost` if the
    * target keeps failing; the caller then continues without them.
    */
   saveLog(group: GroupId, through: LogIndex): 'saved' | 'waiting' | 'lost';
+  /** One attempt of {@link saveLog}, for an operator who waits for free space. Never rejects. */
+  tryToSaveLog(group: GroupId, through: LogIndex): Promise<void>;
+  /** Whether a part must not be rewritten or deleted now: it is being uploaded, and the last upload has lost its part. */
+  holdsPart(snapshotId: string, group: GroupId): boolean;
   /** Removes a namespace, as it was in the group up to the entry `before`. Returns whether that is complete. */
   removeNamespace(group: GroupId, ns: string, before: LogIndex): boolean;
 }

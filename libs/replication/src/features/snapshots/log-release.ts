@@ -1,13 +1,9 @@
 import type { GroupId, LogIndex } from '#contracts';
-import type { LogStore } from '../../ports';
-import type { BackupPort } from './backup-port';
 import type { LogHold } from './log-hold';
 import type { SnapshotObserver } from './named-snapshots';
 
 export interface LogReleaseOptions {
-  readonly log: LogStore;
   readonly hold: LogHold;
-  readonly backups: BackupPort | undefined;
   /** Returns the index up to which this node has applied a group's log. */
   readonly applied: (group: GroupId) => LogIndex | undefined;
   readonly observer: Pick<SnapshotObserver, 'changed'>;
@@ -15,25 +11,20 @@ export interface LogReleaseOptions {
 
 /**
  * Decides how far the log is trimmed while a new snapshot has no room. The log that the newest snapshot holds would fill
- * the disk, so it is released. The backup gets these entries first, because it can't continue from a new snapshot either.
+ * the disk, so it is released.
  */
 export class LogRelease {
-  /** For each group, the entry up to which the backup is being written. */
-  private readonly saving = new Map<GroupId, LogIndex>();
   /** For each group, the last reported index of a snapshot that can't be rolled forward any more. */
   private readonly reported = new Map<GroupId, LogIndex>();
 
   constructor(private readonly options: LogReleaseOptions) {}
 
   trimmableTo(group: GroupId): LogIndex | undefined {
-    const { log, hold, backups, applied, observer } = this.options;
+    const { hold, applied, observer } = this.options;
     const held = hold.trimmableTo(group);
-    const through = this.saving.get(group) ?? applied(group);
+    const through = applied(group);
     const mayKeep = held !== undefined && hold.outgrown <= 1 && !hold.fillsDisk;
     if (mayKeep || through === undefined) return held;
-    this.saving.set(group, through);
-    if (backups?.saveLog(group, through) === 'waiting') return held ?? log.state(group)?.floorIndex;
-    this.saving.delete(group);
     if (held !== undefined && held < through && this.reported.get(group) !== held) {
       this.reported.set(group, held);
       observer.changed(

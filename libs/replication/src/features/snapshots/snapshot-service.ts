@@ -18,6 +18,7 @@ import type { Forwarding } from '../../peers/forwarding';
 import { newestLogTimeMs } from '../../group/log-time';
 import type { Clock, LogSegment, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
+import type { BackupPort } from './backup-port';
 import type { NamedSnapshots } from './named-snapshots';
 import type { PeerParts } from './peer-parts';
 import type { SnapshotNotices } from './snapshot-notices';
@@ -48,6 +49,7 @@ export interface SnapshotServiceOptions {
   readonly room: Pick<SnapshotRoom, 'prepare'>;
   readonly notices: SnapshotNotices;
   readonly damaged: DamagedGroups;
+  readonly backups: BackupPort | undefined;
   /** Returns a unique snapshot id; ids sort by time. */
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
 }
@@ -217,11 +219,12 @@ export class SnapshotService implements SnapshotOperations {
   }
 
   private async trimGroup(replica: Replica, through: LogIndex): Promise<void> {
-    const { log } = this.options;
+    const { log, backups } = this.options;
     // Normally the state has applied everything in the snapshot. After a repair it may be behind, and then only applied
     // entries may be removed.
     const index = Math.min(through, replica.releasable) as LogIndex;
     await replica.store.flush();
+    await backups?.tryToSaveLog(replica.group, index);
     const floor = log.state(replica.group)?.floorIndex ?? 0;
     if (index > floor && log.term(replica.group, index) !== undefined) log.compact(replica.group, index);
   }
