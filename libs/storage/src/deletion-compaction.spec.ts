@@ -50,6 +50,7 @@ test.each([
   const disk = {
     isLow: () => isLow,
     isAwaited: () => isAwaited,
+    keptBytes: () => 0,
     reserve: { bytes: 0, release: () => Promise.resolve() },
   };
   const options = { memory: DEFAULT_STATE_MEMORY, create: true, disk };

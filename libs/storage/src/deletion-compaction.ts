@@ -23,14 +23,22 @@ const BLOB_FILE_BYTES = 256 * MIB;
 /** No row has these keys, and all rows are between them. */
 const OUTER_KEYS = [Uint8Array.of(0), Uint8Array.of(0xff)];
 
-/** The states of a process take turns: they share the free space, and each compaction blocks a thread of libuv's pool. */
 let lastTurn: Promise<unknown> = Promise.resolve();
+
+/** The states of a process take turns: they share the free space, and each compaction blocks a thread of libuv's pool. */
+export function inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+  const turn = lastTurn.then(work);
+  lastTurn = turn.catch(() => undefined);
+  return turn;
+}
 
 export interface DiskSpace {
   /** Whether the disk is nearly full. */
   readonly isLow: () => boolean;
   /** Whether a copy waits for more free space. */
   readonly isAwaited: () => boolean;
+  /** The free space that the disk account keeps for writes and for other copies. */
+  readonly keptBytes: () => number;
   /** Space that the node has set aside for compactions. */
   readonly reserve: { readonly bytes: number; release(): Promise<void> };
 }
@@ -82,14 +90,19 @@ export class DeletionCompaction {
     await this.running;
   }
 
+  /** Compacts now, if there is room. The caller has the turn. */
+  async run(): Promise<void> {
+    if (!this.isStopped) await (this.running = this.compact().catch(() => undefined));
+  }
+
   private async check(): Promise<void> {
     if (performance.now() < this.notBeforeMs || !this.isDue()) return;
     this.notBeforeMs = Infinity;
-    await (lastTurn = lastTurn.then(async () => {
+    await inTurn(async () => {
       const startMs = performance.now();
-      if (!this.isStopped) await (this.running = this.compact().catch(() => undefined));
+      await this.run();
       this.notBeforeMs = performance.now() + PAUSE_FACTOR * (performance.now() - startMs);
-    }));
+    });
   }
 
   private isDue(): boolean {

@@ -25,3 +25,24 @@ export abstract class DerivedScan implements IterableIterator<Row> {
   /** Returns `undefined` after the last row. */
   protected abstract nextRow(): Row | undefined;
 }
+
+/** Passes each stored value through a function. */
+export class MappedScan extends DerivedScan {
+  constructor(
+    stored: Iterator<Row>,
+    private readonly map: (key: Uint8Array, value: Uint8Array) => Uint8Array,
+    private readonly onEnd?: () => void,
+  ) {
+    super(stored);
+  }
+
+  override return(): IteratorReturnResult<undefined> {
+    this.onEnd?.();
+    return super.return();
+  }
+
+  protected nextRow(): Row | undefined {
+    const row = this.stored.next().value as Row | undefined;
+    return row && [row[0], this.map(row[0], row[1])];
+  }
+}

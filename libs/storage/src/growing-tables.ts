@@ -1,5 +1,6 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ROCKS_DATA_FILE } from './rocks-options';
 
 /** Minimum time between two rounds. A compaction writes about 10 MiB in this time. */
 const ROUND_MS = 100;
@@ -7,7 +8,7 @@ const ROUND_MS = 100;
 const IDLE_ROUNDS = 10;
 
 /**
- * Syncs table files in pieces while RocksDB writes them. RocksDB syncs a file only at its end, and the binding has no
+ * Syncs table and blob files in pieces while RocksDB writes them. RocksDB syncs a file only at its end, and the binding has no
  * `bytes_per_sync`. Writes of the Raft log then waited behind up to 64 MiB, for more than 100 ms.
  *
  * Errors are ignored: Linux also reports a failed sync to RocksDB, whose descriptor is older.
@@ -27,7 +28,7 @@ export class GrowingTables {
 
   /** Returns the names of the synced files. The first round only lists the existing ones. Never rejects. */
   async sync(): Promise<readonly string[]> {
-    const names = (await readdir(this.folder).catch(() => [])).filter((name) => name.endsWith('.sst'));
+    const names = (await readdir(this.folder).catch(() => [])).filter((name) => ROCKS_DATA_FILE.test(name));
     const before = this.tables;
     const idleRounds = before ? 0 : IDLE_ROUNDS;
     this.tables = new Map(names.map((name) => [name, before?.get(name) ?? { bytes: 0, idleRounds }]));

@@ -4,6 +4,7 @@ export { ForeignFolder, IDENTITY_FILES, IdentityFile, UnknownFolderFormat } from
 export { syncFolder } from './generation-pointer';
 export type { Release } from './releases';
 export { StateStoreFailure } from './rocks-state-store';
+export { RocksCheckpoints } from './rocks-checkpoints';
 export { RocksStateViews } from './rocks-state-views';
 export { RocksStateStores, type RocksStateStoresOptions } from './rocks-state-stores';
 export { WriteHung } from './write-thread';

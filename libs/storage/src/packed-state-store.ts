@@ -31,7 +31,7 @@ export class PackedStateStore implements StateStore {
   /** No commit behind this key has a row of its own. */
   private lastSingle: Uint8Array | undefined;
 
-  constructor(private readonly store: Required<StateStore>) {}
+  constructor(private readonly store: StateStore & Required<Pick<StateStore, 'writeInSteps'>>) {}
 
   get(key: Uint8Array): Uint8Array | undefined {
     return readRow(this.store, key);

@@ -2,9 +2,8 @@ import { rmSync } from 'node:fs';
 import { copyFile, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { isDataFile } from './rocks-options';
 
-/** Table files are never changed after they are written, only removed. */
-const TABLE_FILE = /\.sst$/;
 /** Marks an open database. A clone has a single user and needs no copy of it. */
 const LOCK_FILE = 'LOCK';
 
@@ -29,7 +28,7 @@ export async function emptyClone(): Promise<ReadOnlyClone> {
 
 /**
  * Creates a clone of the RocksDB database in `folder`. Opening a database writes a manifest, options and table files with
- * the content of the log, and removes the files that those replace. The clone links to the table files and copies all
+ * the content of the log, and removes the files that those replace. The clone links to the data files and copies all
  * other files, which are small by comparison. RocksDB then removes only links.
  */
 export async function readOnlyClone(folder: string): Promise<ReadOnlyClone> {
@@ -37,7 +36,7 @@ export async function readOnlyClone(folder: string): Promise<ReadOnlyClone> {
   try {
     for (const name of await readdir(folder)) {
       const [from, to] = [join(folder, name), join(clone.location, name)];
-      if (TABLE_FILE.test(name)) await symlink(from, to);
+      if (isDataFile(name)) await symlink(from, to);
       else if (name !== LOCK_FILE) await copyFile(from, to);
     }
   } catch (error) {

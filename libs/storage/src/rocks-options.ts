@@ -18,6 +18,12 @@ export const DEFAULT_STATE_MEMORY: StateMemory = {
   shares: 4,
 };
 
+/** The names of RocksDB's table and blob files. */
+export const ROCKS_DATA_FILE = /^\d+\.(sst|blob)$/;
+
+/** Whether this is a table, blob or value file. Opening a database changes none of them, so folders can share them. */
+export const isDataFile = (name: string): boolean => /\.(sst|blob)$/.test(name);
+
 /** Writes never conflict, because a store has one writer at a time. */
 export const NO_SNAPSHOT = { disableSnapshot: true };
 

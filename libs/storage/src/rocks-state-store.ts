@@ -10,7 +10,7 @@ import { DeletionCompaction, type DiskSpace } from './deletion-compaction';
 import { storeLargeWrite } from './large-write-thread';
 import { manifestDamage } from './manifest-check';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
-import { copyOf, NO_SNAPSHOT, openOptions, type StateMemory } from './rocks-options';
+import { copyOf, NO_SNAPSHOT, openOptions, ROCKS_DATA_FILE, type StateMemory } from './rocks-options';
 import { noteUnclosed, releaseUnclosed } from './unclosed-databases';
 import { WriteHung } from './write-thread';
 
@@ -48,7 +48,7 @@ const STAT_BLOCK_BYTES = 512;
 /** The binding would register an exit handler that writes all tables to disk. After a crash, the log replays them. */
 RocksDatabase.config({ shutdownOnExit: false });
 
-/** Folders that are open in this process. RocksDB's lock only excludes other processes. */
+/** Folders that are open for writing in this process. RocksDB's lock only excludes other processes. */
 const openFolders = new Set<string>();
 
 /** A value with `end` is at the start of a buffer that the next read overwrites. Values above 64 KiB have their own. */
@@ -96,7 +96,7 @@ export class RocksStateStore implements StateStore {
   /** Set while another thread commits a large write. Reads use the state before it. */
   private commit: { readonly before: RocksSnapshot; readonly ended: Promise<void> } | undefined;
 
-  private readonly compaction: DeletionCompaction;
+  readonly compaction: DeletionCompaction;
 
   private constructor(
     readonly location: string,
@@ -108,6 +108,7 @@ export class RocksStateStore implements StateStore {
       disk: options.disk,
       readRows: (stepBytes) => this.readRows(stepBytes),
     });
+    if (options.readOnly === true) void this.compaction.stop();
   }
 
   /**
@@ -125,7 +126,7 @@ export class RocksStateStore implements StateStore {
         : new StateCorruption(reported, 'the file CURRENT is missing');
     const damage = manifestDamage(folder);
     if (damage !== undefined) throw new StateCorruption(reported, damage);
-    openFolders.add(folder);
+    if (options.readOnly !== true) openFolders.add(folder);
     try {
       if (options.create) releaseUnclosed(folder);
       const database = openDatabase(folder, options);
@@ -219,6 +220,13 @@ export class RocksStateStore implements StateStore {
     }
   }
 
+  /** Creates a folder with the database as it is now. RocksDB syncs that folder. */
+  async createCheckpoint(folder: string): Promise<void> {
+    await this.guard(() => this.database.createCheckpoint(resolve(folder))).catch((cause: unknown) => {
+      throw toStateError(this.location, cause);
+    });
+  }
+
   /**
    * Whether a full disk has stopped all writes until the database is opened again. RocksDB recovers automatically from a
    * flush without room, but not from a compaction.
@@ -263,6 +271,10 @@ export class RocksStateStore implements StateStore {
     return this.property(TABLE_BYTES) + this.property(BLOB_BYTES) + this.property(MEMORY_TABLE_BYTES);
   }
 
+  blobBytes(): number {
+    return this.property('rocksdb.live-blob-file-size');
+  }
+
   /** Free disk space that RocksDB may need temporarily. Without that space it rejects all writes. */
   workingBytes(): Record<'flushBytes' | 'compactionBytes', number> {
     return { flushBytes: this.property(MEMORY_TABLE_BYTES), compactionBytes: this.compaction.workingBytes };
@@ -273,11 +285,10 @@ export class RocksStateStore implements StateStore {
     if (this.property('rocksdb.num-running-compactions') === 0) return 0;
     let bytes = 0;
     for (const name of readdirSync(this.folder)) {
-      if (!/\.(sst|blob)$/.test(name)) continue;
+      if (!ROCKS_DATA_FILE.test(name)) continue;
       bytes += (statSync(join(this.folder, name), { throwIfNoEntry: false })?.blocks ?? 0) * STAT_BLOCK_BYTES;
     }
-    const liveBytes =
-      this.property('rocksdb.live-sst-files-size') + this.property('rocksdb.live-blob-file-size');
+    const liveBytes = this.property('rocksdb.live-sst-files-size') + this.blobBytes();
     return Math.max(0, bytes - liveBytes);
   }
 
@@ -377,7 +388,11 @@ export function toStateError(location: string, cause: unknown): Error {
   const detail = typeof message === 'string' ? message : String(cause);
   // A full disk is checked first: RocksDB can report a write that it cut short as corruption.
   if (/no space left|quota exceeded/i.test(detail)) return new StateDiskFull(location, { cause });
-  if (/\bCorruption: |No such file or directory|Input\/output error|Database does not exist/.test(detail))
+  if (
+    /\bCorruption: |No such file or directory|Input\/output error|Database does not exist|^(ENOENT|EIO): /.test(
+      detail,
+    )
+  )
     return new StateCorruption(location, detail, { cause });
   return new StateStoreFailure(location, detail, { cause });
 }

@@ -18,6 +18,9 @@ import { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';
 import { limitCache, RocksStateStore } from './rocks-state-store';
 import { RocksRowMeter } from './row-meter';
 import { isUnclosedByFullDisk, linkUnclosed, releaseUnclosed } from './unclosed-databases';
+import { collectionBytesOf, ValueFiles } from './values/value-files';
+import { ValueReader } from './values/value-reader';
+import { ValueStateStore } from './values/value-state-store';
 import { backgroundWriter, type WriteHung } from './write-thread';
 
 export interface RocksStateStoresOptions {
@@ -42,7 +45,7 @@ export class RocksStateStores implements StateStores {
   private readonly folder: string;
   private readonly memory: StateMemory;
   onCorruption: StateStores['onCorruption'];
-  private readonly opened = new Map<RocksStateStore, GroupId>();
+  private readonly opened = new Map<ValueStateStore, GroupId>();
 
   constructor(private readonly options: RocksStateStoresOptions) {
     this.folder = options.folder;
@@ -59,15 +62,16 @@ export class RocksStateStores implements StateStores {
     const compactions = new Map<GroupId, number>();
     let flushes = 0;
     for (const [store, group] of stores) {
-      const { flushBytes, compactionBytes } = store.workingBytes();
+      const { flushBytes, compactionBytes } = store.rocks.workingBytes();
+      const neededBytes = compactionBytes + collectionBytesOf(store.files.bytes);
       flushes += flushBytes;
       // A group's next state replaces its current one, so they share that space.
-      compactions.set(group, Math.max(compactionBytes, compactions.get(group) ?? 0));
+      compactions.set(group, Math.max(neededBytes, compactions.get(group) ?? 0));
     }
     const total = (): number => [...compactions.values()].reduce((sum, bytes) => sum + bytes, flushes);
     if (total() <= spareBytes) return total();
     for (const [store, group] of stores)
-      compactions.set(group, Math.max(0, (compactions.get(group) ?? 0) - store.compactingBytes()));
+      compactions.set(group, Math.max(0, (compactions.get(group) ?? 0) - store.rocks.compactingBytes()));
     return total();
   }
 
@@ -80,7 +84,7 @@ export class RocksStateStores implements StateStores {
   }
 
   stuckGroups(): readonly GroupId[] {
-    return this.openStores().flatMap(([store, group]) => (store.isStuck() ? [group] : []));
+    return this.openStores().flatMap(([store, group]) => (store.rocks.isStuck() ? [group] : []));
   }
 
   /**
@@ -107,9 +111,10 @@ export class RocksStateStores implements StateStores {
     const current = await usableGeneration(groupFolder);
     if (current === undefined) return read(NO_ROWS);
     const options = { memory: this.memory, create: false, readOnly: true };
-    const store = await RocksStateStore.open(join(groupFolder, String(current)), options);
+    const location = join(groupFolder, String(current));
+    const store = await RocksStateStore.open(location, options);
     try {
-      return read(new PackedStateStore(store));
+      return read(new ValueReader(new PackedStateStore(store), new ValueFiles(location)));
     } finally {
       await store.close();
     }
@@ -118,7 +123,9 @@ export class RocksStateStores implements StateStores {
   *verify(stepBytes: number): Generator<void, void, void> {
     for (const [store] of this.openStores()) {
       try {
-        yield* store.verify(stepBytes);
+        yield* store.rocks.verify(stepBytes);
+        const values = store.verify(stepBytes);
+        while (!store.rocks.isClosed && values.next().done !== true) yield;
       } catch (error) {
         // The store has reported it.
         if (!(error instanceof StateCorruption)) throw error;
@@ -134,6 +141,7 @@ export class RocksStateStores implements StateStores {
     const location = join(groupFolder, String(generation));
     const store = await this.openGeneration(group, generation);
     const install = async (): Promise<void> => {
+      await store.finishCopy();
       await store.flush();
       await writePointer(groupFolder, generation);
     };
@@ -142,7 +150,7 @@ export class RocksStateStores implements StateStores {
       await store.close();
       await removeGeneration(location);
     };
-    return { store, install, cleanUp, abandon };
+    return { store, rowsFrom: (source) => store.rowsFrom(source), install, cleanUp, abandon };
   }
 
   async destroy(group: GroupId): Promise<void> {
@@ -161,12 +169,12 @@ export class RocksStateStores implements StateStores {
     return groupsIn(this.folder);
   }
 
-  private openStores(): readonly (readonly [RocksStateStore, GroupId])[] {
-    for (const store of this.opened.keys()) if (store.isClosed) this.opened.delete(store);
+  private openStores(): readonly (readonly [ValueStateStore, GroupId])[] {
+    for (const store of this.opened.keys()) if (store.rocks.isClosed) this.opened.delete(store);
     return [...this.opened];
   }
 
-  private async openGeneration(group: GroupId, generation: number): Promise<StateStore> {
+  private async openGeneration(group: GroupId, generation: number): Promise<ValueStateStore> {
     const groupFolder = join(this.folder, String(group));
     const location = join(groupFolder, String(generation));
     await mkdir(location);
@@ -175,22 +183,20 @@ export class RocksStateStores implements StateStores {
     return store;
   }
 
-  private async openStore(group: GroupId, location: string, create: boolean): Promise<StateStore> {
+  private async openStore(group: GroupId, location: string, create: boolean): Promise<ValueStateStore> {
     const { memory } = this;
     const onCorruption = (error: StateCorruption): void => this.onCorruption?.(group, error);
-    const store = await RocksStateStore.open(location, {
-      memory,
-      onCorruption,
-      create,
-      disk: this.options.disk,
-    });
-    this.opened.set(store, group);
-    const packed = new PackedStateStore(store);
-    const thread = backgroundWriter(resolve(location), memory, this.options.onHung);
-    return new BufferedStateStore(packed, {
+    const { disk, onHung } = this.options;
+    const rocks = await RocksStateStore.open(location, { memory, onCorruption, create, disk });
+    const packed = new PackedStateStore(rocks);
+    const thread = backgroundWriter(resolve(location), memory, onHung);
+    const tables = new BufferedStateStore(packed, {
       ...thread,
       start: (writes) => thread.start(packed.packed(writes)),
     });
+    const store = new ValueStateStore(tables, rocks, new ValueFiles(location, onCorruption), disk);
+    this.opened.set(store, group);
+    return store;
   }
 
   private async makeGroupFolder(group: GroupId): Promise<string> {

@@ -8,6 +8,8 @@ import { DEFAULT_STATE_MEMORY } from './rocks-options';
 import { RocksStateStore } from './rocks-state-store';
 import { groupsIn } from './rocks-state-stores';
 import { emptyClone, readOnlyClone } from './read-only-clone';
+import { ValueFiles } from './values/value-files';
+import { ValueReader } from './values/value-reader';
 
 /** Read-only access to a state. */
 export interface StateView {
@@ -49,7 +51,7 @@ export class RocksStateViews {
         await state.close();
         await clone.remove();
       };
-      return { state: new PackedStateStore(state), close };
+      return { state: new ValueReader(new PackedStateStore(state), new ValueFiles(location)), close };
     } catch (error) {
       await clone.remove();
       throw error;

@@ -1,11 +1,14 @@
-/** Goal: the estimate of rows is close to their size in RocksDB, however well they compress. */
+/** Goal: the estimate of rows is close to their size in a state, however well they compress. */
 import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DEFAULT_STATE_MEMORY } from './rocks-options';
-import { RocksStateStore } from './rocks-state-store';
+import { groupId } from '#contracts';
+import { until } from '../testing/large-values';
+import { RocksStateStores } from './rocks-state-stores';
 import { RocksRowMeter } from './row-meter';
+import { LARGE_VALUE_BYTES } from './values/reference';
+import type { ValueStateStore } from './values/value-state-store';
 
 const folder = mkdtempSync(join(tmpdir(), 'row-meter-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -27,15 +30,15 @@ test.each([
 ])('%s values', async (name, valueOf) => {
   const puts = Array.from(
     { length: TOTAL_BYTES / valueOf(0).length },
-    (_, at) => [Buffer.from(`object ${1_000_000 + at}`), Buffer.from(valueOf(at))] as const,
+    (_, at) => [Buffer.from(`\x12object ${1_000_000 + at}`), Buffer.from(valueOf(at))] as const,
   );
   const meter = new RocksRowMeter();
   for (const [key, value] of puts) meter.add(key, value);
-  const store = await RocksStateStore.open(join(folder, name), {
-    memory: DEFAULT_STATE_MEMORY,
-    create: true,
-  });
+  const store = (await new RocksStateStores({ folder: join(folder, name) }).open(
+    groupId(1),
+  )) as ValueStateStore;
   store.write({ puts, deletes: [] });
+  await until(() => store.tables.get(puts[0]![0])!.length < LARGE_VALUE_BYTES);
   await store.flush();
   const storedBytes = store.bytes();
   await store.close();

@@ -5,6 +5,7 @@ import type { RocksDatabase } from '@harperfast/rocksdb-js';
 import { StateDiskFull } from '#replication';
 import { syncFolder } from './generation-pointer';
 import { readManifest } from './manifest-check';
+import { isDataFile } from './rocks-options';
 
 const unclosed = new Map<string, { readonly database: RocksDatabase; readonly error: Error }>();
 
@@ -34,7 +35,7 @@ export async function linkUnclosed(from: string, to: string): Promise<void> {
     for (const name of await readdir(from)) {
       const [source, target] = [join(from, name), join(to, name)];
       const copy = async (): Promise<void> => writeFile(target, await readFile(source), { flush: true });
-      if (/\.(sst|blob)$/.test(name)) await link(source, target).catch(copy);
+      if (isDataFile(name)) await link(source, target).catch(copy);
       else if (!/^(LOCK|LOG)/.test(name)) await copy();
     }
     // RocksDB may have resumed its work in the background.

@@ -33,7 +33,17 @@ export interface LargeJob extends Pick<Job, 'folder' | 'memory'> {
   readonly labels: Uint8Array;
 }
 
+/** The thread responds with a {@link LargeResult}. */
+export interface CompressionJob {
+  /** Each value, after its length. */
+  readonly values: Uint8Array;
+}
+
 export interface LargeResult {
+  /** For each value of a {@link CompressionJob}, its compressed bytes if they are worth storing. */
+  readonly compressed?: readonly (Uint8Array | undefined)[];
+  /** The job's buffer returns, because the thread collects its garbage too rarely. */
+  readonly values?: Uint8Array;
   /** The message of RocksDB. */
   readonly failure?: string;
 }

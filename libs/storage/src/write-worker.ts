@@ -4,7 +4,8 @@ import { RocksDatabase } from '@harperfast/rocksdb-js';
 import { ByteReader } from '#codec';
 import { labelRows } from '#state-machine';
 import { NO_SNAPSHOT, openOptions } from './rocks-options';
-import { type Job, JobStatus, type LargeJob, type LargeResult } from './write-thread';
+import { compress } from './values/compression';
+import { type CompressionJob, type Job, JobStatus, type LargeJob, type LargeResult } from './write-thread';
 
 RocksDatabase.config({ shutdownOnExit: false });
 
@@ -46,7 +47,15 @@ function write(database: RocksDatabase, rows: Uint8Array, labels?: Uint8Array): 
   }, NO_SNAPSHOT);
 }
 
-parentPort?.on('message', (job: Job | LargeJob) => {
+function runCompression({ values }: CompressionJob): void {
+  const compressed: (Uint8Array | undefined)[] = [];
+  for (const reader = new ByteReader(values); reader.remaining > 0;)
+    compressed.push(compress(reader.sized()));
+  parentPort?.postMessage({ compressed, values } satisfies LargeResult, [values.buffer as ArrayBuffer]);
+}
+
+parentPort?.on('message', (job: Job | LargeJob | CompressionJob) => {
+  if ('values' in job) return runCompression(job);
   if ('labels' in job) return parentPort?.postMessage(runLarge(job));
   try {
     run(job);

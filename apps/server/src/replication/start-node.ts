@@ -84,6 +84,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
       onRemoved: once(() => stopRemovedNode(context)),
     });
     peers.serve(node);
+    storage.keptBytes = () => node.engine.disk.keptBytes();
     storage.isRoomAwaited = () => node.diskStatus().waits.length > 0;
     metrics.readGauges(() => gauges(node, data, bus));
     metrics.readQuotas(() => node.quotas.report());

@@ -67,6 +67,8 @@ export class Storage {
   readonly quarantine: Quarantine;
   /** Whether a copy waits for room on the disk. The node sets it once it is open. */
   isRoomAwaited: () => boolean = () => false;
+  /** The free space that the disk account keeps. Before the node is open, that is all of it. */
+  keptBytes: () => number = () => Infinity;
   private readonly logRepair: LogRepair;
   private identity: NodeIdentity | undefined;
   private log: Log | undefined;
@@ -144,6 +146,7 @@ export class Storage {
       disk: {
         isLow: () => this.log?.space() === 'low',
         isAwaited: () => this.isRoomAwaited(),
+        keptBytes: () => this.keptBytes(),
         reserve: this.ballast,
       },
       onHung: this.fail,

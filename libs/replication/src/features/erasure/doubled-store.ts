@@ -6,12 +6,15 @@ import type { StateStore } from '../../ports';
  * that were written since the copy started are not copied. Reads use the original state.
  */
 export class DoubledStore implements StateStore {
+  readonly checkpoint?: (folder: string) => Promise<void>;
   private readonly written = new Set<string>();
 
   constructor(
     private readonly base: StateStore,
     private readonly copy: StateStore,
-  ) {}
+  ) {
+    if (base.checkpoint) this.checkpoint = base.checkpoint.bind(base);
+  }
 
   get(key: Uint8Array): Uint8Array | undefined {
     return this.base.get(key);
@@ -44,7 +47,11 @@ export class DoubledStore implements StateStore {
   }
 
   bytes(): number {
-    return this.base.bytes() + this.copy.bytes();
+    return this.base.bytes() + this.copy.bytes() - (this.copy.sharedBytes?.() ?? 0);
+  }
+
+  sharedBytes(): number {
+    return this.base.sharedBytes?.() ?? 0;
   }
 
   get openReads(): number {

@@ -27,7 +27,8 @@ const AFTER_LAST_KEY = new Uint8Array([0xff]);
 
 /**
  * Copies the state of a replica, row by row, into a new folder that replaces the old one. Deleted rows otherwise stay in
- * a store's files until these are merged, and their keys stay in its manifest for longer.
+ * a store's files until these are merged, and their keys stay in its manifest for longer. Large values are shared with
+ * the copy, so the deleted ones stay until `Checkpoints.wipe`.
  */
 export class StateRewriter {
   private readonly rewritten = new WeakMap<Replica, LogIndex>();
@@ -79,9 +80,12 @@ export class StateRewriter {
   private async copyAndInstall(replica: Replica, next: StateCopy): Promise<StateStore> {
     const before = replica.store;
     const doubled = new DoubledStore(before, next.store);
-    const rows = before.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY })[Symbol.iterator]();
-    replica.swapStore(doubled);
+    let rows: Iterator<readonly [Uint8Array, Uint8Array]> | undefined;
     try {
+      rows = (next.rowsFrom?.(before) ?? before.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY }))[
+        Symbol.iterator
+      ]();
+      replica.swapStore(doubled);
       while (this.copyPiece(rows, doubled)) {
         await new Promise<void>((resolve) => this.options.clock.soon(resolve));
         if (!this.isHeld(replica)) throw new Error('the replica is being removed');
@@ -94,7 +98,7 @@ export class StateRewriter {
         this.options.onFatal(error);
         throw error;
       }
-      rows.return?.();
+      rows?.return?.();
       replica.swapStore(before);
       replica.applier.resume();
       await next.abandon();

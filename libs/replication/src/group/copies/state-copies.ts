@@ -1,7 +1,7 @@
 import { type GroupId, type MemberId, META_GROUP } from '#contracts';
 import type { DiskAccount, Reservation, RoomRequest } from '../../disk/disk-account';
 import { isNoRoom } from '../../disk/no-room';
-import type { NextGeneration, StateStores } from '../../ports';
+import type { NextGeneration, StateStore, StateStores } from '../../ports';
 import type { CopyWork } from '../../protocol/disk-reports';
 import type { Driver } from '../driver';
 import type { CopySizes } from './copy-sizes';
@@ -27,6 +27,11 @@ interface StateRoom {
   readonly factor: number;
 }
 
+/** The copy of an erasure shares the large values of the current state, and writes only the rest. */
+function unsharedBytes(store: StateStore): number {
+  return store.bytes() - (store.sharedBytes?.() ?? 0);
+}
+
 /** The only way to build a group's next state beside its current one: features have no `StateStores.begin`. */
 export class StateCopies {
   constructor(private readonly options: StateCopiesOptions) {}
@@ -40,9 +45,11 @@ export class StateCopies {
       release();
       throw error;
     });
+    const writtenBytes = (): number => (work === 'erasure' ? unsharedBytes(next.store) : next.store.bytes());
     return {
+      ...(next.rowsFrom && { rowsFrom: next.rowsFrom.bind(next) }),
       store: next.store,
-      checkRoom: () => reservation.wrote(next.store.bytes() * factor + (stores.emptyStateBytes ?? 0)),
+      checkRoom: () => reservation.wrote(writtenBytes() * factor + (stores.emptyStateBytes ?? 0)),
       install: () => next.install().finally(release),
       abandon: () => next.abandon().finally(release),
       cleanUp: () => next.cleanUp(),
@@ -73,9 +80,12 @@ export class StateCopies {
   ): Promise<StateRoom> {
     const { disk, sizes, stores, driver } = this.options;
     const { group, isUpperBound, mayUseMargin } = request;
-    const { bytes, compactionBytes } = await sizes.of({ group, isBound: isUpperBound }, [from]);
+    const { bytes: wholeBytes, compactionBytes } = await sizes.of({ group, isBound: isUpperBound }, [from]);
+    const current = driver.get(group)?.store;
+    const isShared = request.work === 'erasure' && (current?.sharedBytes?.() ?? 0) > 0;
+    const bytes = current && isShared ? Math.min(wholeBytes, unsharedBytes(current)) : wholeBytes;
     // The margin already has the room for compacting a state as large as the current one.
-    const growthBytes = Math.max(0, bytes - (driver.get(group)?.store.bytes() ?? 0));
+    const growthBytes = Math.max(0, bytes - (current?.bytes() ?? 0));
     const factor = mayUseMargin || bytes === 0 ? 1 : 1 + (compactionBytes / bytes) * (growthBytes / bytes);
     const reservation = await disk.reserve({
       ...request,
