@@ -26,7 +26,13 @@ export { isCompactedVersion } from './forks/unmerged-changes';
 export { hasIdempotencyRecord } from './batch/idempotency';
 export { Table, STATE_FORMAT_VERSION, UnknownStateFormat } from './store/format';
 export { type NamespaceRow, namespacesAfter, readNamespace } from './rows/namespaces';
-export { decodeRows, exportRows, type PagePlace, type PortablePage } from './moves/portable-rows';
+export {
+  decodeRows,
+  exportRows,
+  isIndependentPage,
+  type PagePlace,
+  type PortablePage,
+} from './moves/portable-rows';
 export { TouchedRows, exportPlaces, readBack } from './moves/touched-rows';
 export { readOwnerships, type Ownership } from './rows/ownerships';
 export { nextExpiryMs } from './retention/next-expiry';

@@ -2,6 +2,8 @@ import type { GroupId, MemberId } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { Admission } from '../admission/admission';
 import type { DiskAccount } from '../disk/disk-account';
+import type { DownloadServer } from '../group/catch-up/download-server';
+import type { Downloads } from '../group/catch-up/downloads';
 import type { CopySizes } from '../group/copies/copy-sizes';
 import type { StateCopies, StateCopy } from '../group/copies/state-copies';
 import type { DamagedGroups } from '../group/damaged-groups';
@@ -37,6 +39,8 @@ export interface NodeContext {
   readonly disk: DiskAccount;
   readonly copySizes: CopySizes;
   readonly stateCopies: StateCopies;
+  readonly downloads: Downloads;
+  readonly downloadServer: DownloadServer;
   readonly admission: Admission;
   readonly driver: Driver;
   readonly host: ReplicaHost;

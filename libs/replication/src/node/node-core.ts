@@ -27,6 +27,8 @@ import { RouteTable } from '../cluster/routing';
 import { nodeOf } from '../cluster/shards';
 import { TrustedClock } from '../cluster/trusted-clock';
 import { DiskAccount } from '../disk/disk-account';
+import { DownloadServer } from '../group/catch-up/download-server';
+import { Downloads } from '../group/catch-up/downloads';
 import { SnapshotReceiver } from '../group/catch-up/snapshot-receiver';
 import { SnapshotSender } from '../group/catch-up/snapshot-sender';
 import { CopySizes } from '../group/copies/copy-sizes';
@@ -91,15 +93,16 @@ export class NodeCore implements NodePart {
     this.receiver = new SnapshotReceiver({
       ...context,
       step: (replica, message) => driver.step(replica, message),
-      chunkTimeoutMs: settings.snapshotChunkTimeoutMs,
       attempts: settings.snapshotChunkAttempts,
       onInstalled: context.onStateReplaced,
     });
+    context.downloadServer.register(PeerKind.snapshotChunk, (from, body) => this.sender.download(from, body));
     this.requests = {
       [PeerKind.status]: (_, body) => this.answerStatus(body),
       [PeerKind.nodes]: () => this.book.answer(),
       [PeerKind.join]: (_, body) => this.joins.admit(body),
       [PeerKind.snapshotChunk]: (from, body) => this.sender.serve(from, body),
+      [PeerKind.downloadRange]: (from, body) => context.downloadServer.serve(from, body),
       [PeerKind.copySize]: (_, body) => context.copySizes.serve(body),
       [PeerKind.transfer]: (_, body) => {
         admin.handOver(body);
@@ -113,11 +116,13 @@ export class NodeCore implements NodePart {
     forwarding.pending.tick();
     this.founder.tick();
     this.receiver.tick();
+    this.context.downloadServer.tick();
     void this.book.announce(writer).catch(() => undefined);
     if (driver.get(META_GROUP)?.leader === NO_MEMBER) void this.book.askAround();
   }
 
   stop(): void {
+    this.context.downloadServer.stop();
     this.sender.stop();
     this.receiver.stop();
     this.context.copySizes.stop();
@@ -187,6 +192,7 @@ export class NodeCore implements NodePart {
     return {
       ...base,
       ...this.newDiskAccount(driver),
+      ...this.newDownloads(directory),
       admission,
       time,
       host: this.newHost(driver, directory, damaged, time),
@@ -241,6 +247,21 @@ export class NodeCore implements NodePart {
       needsReplica: (group) => this.needsReplica(group),
     });
     return { disk, copySizes, stateCopies };
+  }
+
+  private newDownloads(directory: Directory): Pick<NodeContext, 'downloads' | 'downloadServer'> {
+    const { network, clock, random, transferResumeMs: resumeMs } = this.settings;
+    const downloads = new Downloads({
+      network,
+      clock,
+      random,
+      resumeMs,
+      commandLevel: () => directory.commandLevel,
+      rangeBytes: this.settings.snapshotChunkBytes,
+      timeoutMs: this.settings.snapshotChunkTimeoutMs,
+    });
+    const idleMs = this.settings.snapshotIdleMs;
+    return { downloads, downloadServer: new DownloadServer({ network, clock, idleMs, resumeMs }) };
   }
 
   private newBacklogRoom(group: GroupId): BacklogRoom {

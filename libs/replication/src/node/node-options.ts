@@ -135,6 +135,8 @@ export interface NodeTuning extends BalancerTuning, LogTuning, RegionTuning {
   readonly snapshotIdleMs: number;
   readonly snapshotChunkTimeoutMs: number;
   readonly snapshotChunkAttempts: number;
+  /** The longest break of a link after which the transfer of a state or a namespace resumes. */
+  readonly transferResumeMs: number;
 }
 
 export const NODE_TUNING: NodeTuning = {
@@ -154,4 +156,5 @@ export const NODE_TUNING: NodeTuning = {
   snapshotIdleMs: 10_000,
   snapshotChunkTimeoutMs: 5_000,
   snapshotChunkAttempts: 5,
+  transferResumeMs: 120_000,
 };

@@ -41,6 +41,8 @@ export const PeerKind = {
   /** Before a named snapshot, the receiver reserves its room; afterwards it learns which groups have not named it. */
   snapshotRoom: 44,
   snapshotNamed: 45,
+  /** Bytes of a series of `snapshotChunk` or `namespaceRows` responses. */
+  downloadRange: 48,
 } as const;
 export type PeerKind = (typeof PeerKind)[keyof typeof PeerKind];
 

@@ -46,6 +46,13 @@ const MAX_VALUE_BYTES = 12_582_912;
 
 /** Maximum rows that a page skips, so that finding the next one never takes long. */
 const MAX_SKIPPED = 4_096;
+/** Reading this many bytes of changes counts as one skipped row. */
+const BYTES_PER_SKIP = 2_048;
+
+interface FoundRow extends PortableRow {
+  /** The bytes of other rows that were read to find it. */
+  readonly readBytes?: number;
+}
 
 /**
  * Exports about `maxBytes` of a namespace's rows in a fixed order, starting after `after`. The namespace's own row is
@@ -70,6 +77,7 @@ export function exportRows(
   }
   let skipped = 0;
   for (const row of rowsAfter(reader, namespace, after)) {
+    skipped += Math.floor((row.readBytes ?? 0) / BYTES_PER_SKIP);
     if (row.value === undefined) skipped += 1;
     else if (row.value.length > MAX_VALUE_BYTES) {
       const next = writePiece(writer, row);
@@ -79,6 +87,15 @@ export function exportRows(
     return { rows: writer.finish(), next: { table: row.table, rest: row.rest } };
   }
   return { rows: writer.finish(), next: undefined };
+}
+
+/**
+ * Whether the page between two places may be imported although an adjacent one fails. The pieces of a value need their
+ * order. Commit and expiry rows need all other tables, because the removal of a partial copy finds them through those.
+ */
+export function isIndependentPage(after: PagePlace | undefined, next: PagePlace | undefined): boolean {
+  if (next === undefined || next.from !== undefined || after?.from !== undefined) return false;
+  return next.table === after?.table || (NAMESPACE_TABLES as readonly number[]).includes(next.table);
 }
 
 /** Writes as much of a row's value as fits into a page. Returns where the next page begins. */
@@ -142,7 +159,7 @@ function* rowsAfter(
   reader: StateReader,
   namespace: NamespaceRow,
   after: RowPlace | undefined,
-): Generator<PortableRow> {
+): Generator<FoundRow> {
   const { number } = namespace;
   const tables: readonly number[] = [...NAMESPACE_TABLES, Table.commits, Table.expiryIndex];
   const first = after === undefined ? 0 : tables.indexOf(after.table);
@@ -171,16 +188,19 @@ function* tableRows(
 /**
  * Yields the commit rows. Every commit position in the history has one; changes of the same position are adjacent.
  */
-function* commitRows(reader: StateReader, number: number, after?: Uint8Array): Generator<PortableRow> {
+function* commitRows(reader: StateReader, number: number, after?: Uint8Array): Generator<FoundRow> {
+  let readBytes = 0;
   let last = after === undefined ? 0 : new ByteReader(after).u64();
   // Continues after all changes of the last position, instead of scanning from the start for each page.
   const from = after === undefined ? undefined : positionBytes(last, LAST_OPERATION);
-  for (const { rest } of tableRows(reader, { table: Table.changes, number, after: from })) {
+  for (const { rest, value: change } of tableRows(reader, { table: Table.changes, number, after: from })) {
     const seq = new ByteReader(rest).u64();
+    readBytes += change.length;
     if (seq <= last) continue;
     last = seq;
     const value = reader.get(commitKey(seq, number));
-    if (value !== undefined) yield { table: Table.commits, rest: rest.subarray(0, COMMIT_SEQ_BYTES), value };
+    yield { table: Table.commits, rest: rest.subarray(0, COMMIT_SEQ_BYTES), value, readBytes };
+    readBytes = 0;
   }
 }
 

@@ -32,6 +32,7 @@ export const LIMITS_OF_A_RUN = {
       snapshotIdleMs: 1_000,
       snapshotChunkTimeoutMs: 300,
       snapshotChunkAttempts: 4,
+      transferResumeMs: 5_000,
     },
     snapshotPolicy: { intervalMs: 0, keep: 2, keepRequested: 2, logBytes: 65_536 },
     maxClockOffsetMs: 5_000,

@@ -14,6 +14,7 @@ export interface MovesPart extends NodePart {
 export function movesPart(context: NodeContext, copies: LogCopies): MovesPart {
   const rows = new RowServer({ ...context, replica: (group) => context.driver.get(group) });
   const mover = new NamespaceMover({ ...context, rows, room: new MoveRoom(context, copies) });
+  context.downloadServer.register(PeerKind.namespaceRows, (from, body) => rows.download(from, body));
   return {
     cancelMove: (document) => mover.cancel(document),
     requests: { [PeerKind.namespaceRows]: (from, body) => rows.serve(from, body) },

@@ -1,38 +1,10 @@
-import {
-  type Command,
-  type CommandOutcome,
-  type GroupId,
-  type MemberId,
-  type RowPlace,
-  StateError,
-  type Term,
-} from '#contracts';
-import { type Digest, readBack, type StateReader } from '#state-machine';
-import type { Directory } from '../../cluster/directory';
+import { type Command, type CommandOutcome, type GroupId, StateError, type Term } from '#contracts';
+import { isIndependentPage, readBack, type StateReader } from '#state-machine';
 import { moved } from '../../errors';
-import { unseal } from '../../group/catch-up/chunk';
-import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
-import type { Clock, Network } from '../../ports';
-import { PeerKind } from '../../protocol/peer-kinds';
-import {
-  decodeRowResponse,
-  encodeRowRequest,
-  type RowRequest,
-  type RowResponse,
-  type RowStage,
-} from './row-request';
-import type { RowServer } from './row-server';
-
-export interface NamespaceCopyOptions {
-  readonly member: MemberId;
-  readonly driver: Driver;
-  readonly directory: Directory;
-  readonly network: Network;
-  readonly rows: RowServer;
-  readonly clock: Clock;
-  readonly digest: Digest;
-}
+import { PageImports } from './page-imports';
+import { RowClient, type RowClientOptions } from './row-client';
+import { followingRequest, type RowRequest, type RowStage } from './row-request';
 
 /** The namespace to copy, its source and its target. */
 export interface CopyJob {
@@ -53,7 +25,6 @@ export interface CopyJob {
 }
 
 const STEP_TIMEOUT_MS = 10_000;
-const ASK_AGAIN_MS = 20;
 /**
  * Rounds of touched rows continue until so few are left that the freeze is short, or up to the maximum number of
  * rounds.
@@ -70,15 +41,16 @@ const MOST_ROUNDS = 10;
  * {@link frozen} copies everything during the freeze.
  */
 export class NamespaceCopy {
-  /** The replica that records the touched rows. */
-  private source: MemberId | undefined;
+  private readonly client: RowClient;
   private attempt = 0;
   private round = 0;
 
   constructor(
-    private readonly options: NamespaceCopyOptions,
+    private readonly options: RowClientOptions,
     private readonly job: CopyJob,
-  ) {}
+  ) {
+    this.client = new RowClient(options, () => this.mayContinue);
+  }
 
   /** The state that receives the rows. */
   get store(): StateReader {
@@ -88,59 +60,62 @@ export class NamespaceCopy {
   /** Resolves once few rows are left to copy. Rejects if no replica can serve such a copy. */
   async ahead(): Promise<void> {
     this.attempt = this.job.target.applied;
-    let after: RowPlace | undefined;
-    let answer: RowResponse;
-    do {
-      answer = await this.askSource({ stage: 'ahead', after });
-      await this.take(answer.rows);
-      after = answer.next;
-    } while (after !== undefined);
-    for (let rounds = 0; answer.waiting > FEW_ROWS && rounds < MOST_ROUNDS; rounds++) {
-      answer = await this.takeRound('touched');
-    }
+    let waiting = await this.copyPages('ahead');
+    for (let rounds = 0; waiting > FEW_ROWS && rounds < MOST_ROUNDS; rounds++)
+      waiting = await this.copyPages('touched');
   }
 
   /** Copies the rows that {@link ahead} has left. The namespace must be frozen. */
   async rest(): Promise<void> {
-    await this.takeRound('last');
+    await this.copyPages('last');
   }
 
   /** Copies all rows of a frozen namespace into a group that has none of them. */
   async frozen(): Promise<void> {
-    let after: RowPlace | undefined;
-    let answer: RowResponse;
-    do {
-      answer = await this.ask(this.request({ stage: 'frozen', after }), undefined);
-      await this.take(answer.rows);
-      after = answer.next;
-    } while (after !== undefined);
+    await this.copyPages('frozen');
   }
 
   /** Proposes a command in the target group, but only in the term of the copy. */
   async propose(command: Command): Promise<Extract<CommandOutcome, { kind: 'done' }>> {
     const { clock } = this.options;
-    const { target, term, timeMs, isWanted } = this.job;
-    if (!target.isLeader || target.status().term !== term || !isWanted()) throw moved();
+    const { target, timeMs } = this.job;
+    if (!this.mayContinue) throw moved();
     const deadlineMs = clock.monotonicMs() + STEP_TIMEOUT_MS;
     const outcome = await target.proposals.submit({ command, deadlineMs, minTimeMs: timeMs });
     if (outcome.kind === 'done') return outcome;
     throw new StateError(outcome.code, outcome.detail, outcome.extras);
   }
 
-  private async takeRound(stage: 'touched' | 'last'): Promise<RowResponse> {
-    this.round += 1;
-    let given = 0;
-    let answer: RowResponse;
-    do {
-      answer = await this.askSource({ stage, given });
-      await this.take(answer.rows);
-      given = answer.given;
-    } while (given > 0);
-    return answer;
+  private get mayContinue(): boolean {
+    const { target, term, isWanted } = this.job;
+    return target.isLeader && target.status().term === term && isWanted();
   }
 
-  private async take(rows: Uint8Array): Promise<void> {
-    if (rows.length === 0) return;
+  /** Copies all pages of a stage, or of its next round. Returns the number of rows that were touched in the meantime. */
+  private async copyPages(stage: RowStage): Promise<number> {
+    if (stage === 'touched' || stage === 'last') this.round += 1;
+    const { group, ns, generation } = this.job;
+    const { attempt, round } = this;
+    const imports = new PageImports(this.options.downloads.newWindow(), (rows) => this.importRows(rows));
+    let request: RowRequest = { group, ns, generation, attempt, round, stage, given: 0, after: undefined };
+    try {
+      for (;;) {
+        const page = await this.client.page(request);
+        const isAlone = !isIndependentPage(request.after, page.next);
+        if (isAlone) await imports.complete();
+        await imports.start(page.rows);
+        if (isAlone) await imports.complete();
+        const following = followingRequest(request, page);
+        if (following === undefined) return page.waiting;
+        request = following;
+      }
+    } finally {
+      this.client.close();
+      await imports.settle();
+    }
+  }
+
+  private async importRows(rows: Uint8Array): Promise<void> {
     const { target, ns, generation, group } = this.job;
     const { digest } = this.options;
     await this.propose({ kind: 'import', ns, generation, rows });
@@ -149,63 +124,5 @@ export class NamespaceCopy {
         `the copy of a namespace from group ${group} to group ${target.group} has different rows`,
       );
     }
-  }
-
-  private request(part: {
-    readonly stage: RowStage;
-    readonly after?: RowPlace;
-    readonly given?: number;
-  }): RowRequest {
-    const { group, ns, generation } = this.job;
-    const { attempt, round } = this;
-    return {
-      group,
-      ns,
-      generation,
-      attempt,
-      round,
-      given: part.given ?? 0,
-      after: part.after,
-      stage: part.stage,
-    };
-  }
-
-  /** The replica that serves the first page also has to serve all the others. */
-  private async askSource(part: Parameters<NamespaceCopy['request']>[0]): Promise<RowResponse> {
-    const isFirst = part.stage === 'ahead' && part.after === undefined;
-    return this.ask(this.request(part), isFirst ? undefined : this.source, isFirst);
-  }
-
-  /** Sends a request to the replicas of the group that the namespace leaves, or just to `only`, until one responds. */
-  private async ask(request: RowRequest, only: MemberId | undefined, once = false): Promise<RowResponse> {
-    const { directory, network, clock, rows, member, driver } = this.options;
-    const deadlineMs = clock.monotonicMs() + STEP_TIMEOUT_MS;
-    for (;;) {
-      const isHere = driver.get(request.group) !== undefined;
-      const voters = directory.groups.get(request.group)?.voters ?? [];
-      const holders = [...(isHere ? [member] : []), ...voters.filter((one) => one !== member)];
-      for (const holder of only === undefined ? holders : [only]) {
-        if (holder !== member && !network.connected(holder)) continue;
-        try {
-          const answer = holder === member ? rows.page(member, request) : await this.askPeer(holder, request);
-          this.source = holder;
-          return answer;
-        } catch (error) {
-          // This replica is behind or can't be reached: try the next one.
-          if (!(error instanceof StateError)) throw error;
-        }
-      }
-      if (once || clock.monotonicMs() >= deadlineMs) throw moved();
-      await new Promise<void>((resolve) => clock.after(ASK_AGAIN_MS, resolve));
-    }
-  }
-
-  private async askPeer(holder: MemberId, request: RowRequest): Promise<RowResponse> {
-    const { network, digest } = this.options;
-    const answer = await network.request(holder, PeerKind.namespaceRows, encodeRowRequest(request), {
-      timeoutMs: STEP_TIMEOUT_MS,
-      lane: 'bulk',
-    });
-    return decodeRowResponse(unseal(answer, digest));
   }
 }

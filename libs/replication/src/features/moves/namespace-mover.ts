@@ -5,14 +5,13 @@ import {
   type CommitSeq,
   type GroupId,
   logIndex,
-  type MemberId,
   NO_MEMBER,
   type OwnershipState,
   type RowPlace,
   StateError,
 } from '#contracts';
-import { type Digest, firstRowFrom, readNamespace, wasWritten } from '#state-machine';
-import type { Directory, Versioned } from '../../cluster/directory';
+import { firstRowFrom, readNamespace, wasWritten } from '#state-machine';
+import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
 import {
   confinedToPin,
@@ -27,29 +26,20 @@ import { expectedMembers } from '../../cluster/expected-members';
 import { hasLostQuorum, isAbandoned } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { isNoRoom } from '../../disk/no-room';
-import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import type { Forwarding } from '../../peers/forwarding';
-import type { Clock, Network } from '../../ports';
 import { LIVE_MOVES_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
 import type { MoveRoom } from './move-room';
 import { NamespaceCopy } from './namespace-copy';
-import type { RowServer } from './row-server';
+import type { RowClientOptions } from './row-client';
 
-export interface NamespaceMoverOptions {
-  readonly member: MemberId;
-  readonly driver: Driver;
-  readonly directory: Directory;
+export interface NamespaceMoverOptions extends RowClientOptions {
   readonly writer: MetaWriter;
-  readonly network: Network;
   readonly forwarding: Pick<Forwarding, 'submit'>;
-  readonly rows: RowServer;
   readonly room: MoveRoom;
   /** Returns the status of all nodes that respond. */
   readonly gather: () => Promise<readonly NodeStatus[]>;
-  readonly clock: Clock;
-  readonly digest: Digest;
   readonly onWarning: (what: string, error: Error) => void;
 }
 

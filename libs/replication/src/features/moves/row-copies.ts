@@ -7,8 +7,8 @@ import type { RowResponse, RowRequest } from './row-request';
 
 /** Size of one page of rows, which is one log entry in the new group. */
 export const ROW_PAGE_BYTES = 262_144;
-/** A copy without a request for this long is ended. */
-const IDLE_MS = 60_000;
+/** A copy without a request for this long is ended. It outlasts the break of a link that a move waits for. */
+const IDLE_MS = 150_000;
 /**
  * Maximum number of rows touched during a copy. More would take too much memory: the namespace is then copied frozen.
  */

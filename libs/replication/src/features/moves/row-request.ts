@@ -39,6 +39,11 @@ export interface RowResponse extends PortablePage {
   readonly given: number;
 }
 
+/** Returns the request for the page behind a response; `undefined` at the end of the stage or round. */
+export function followingRequest(request: RowRequest, { next, given }: RowResponse): RowRequest | undefined {
+  return next === undefined && given === 0 ? undefined : { ...request, after: next, given };
+}
+
 const FROM_START = 0;
 const FROM_PLACE = 1;
 const FROM_WITHIN = 2;

@@ -4,11 +4,18 @@ import type { Directory } from '../../cluster/directory';
 import type { RegionPolicy } from '../../cluster/region-policy';
 import { moved } from '../../errors';
 import { seal } from '../../group/catch-up/chunk';
+import type { PageSource } from '../../group/catch-up/download-server';
 import type { Replica } from '../../group/replica';
 import type { Clock } from '../../ports';
 import { LIVE_MOVES_LEVEL } from '../../protocol/levels';
 import { ROW_PAGE_BYTES, RowCopies } from './row-copies';
-import { decodeRowRequest, encodeRowResponse, type RowRequest, type RowResponse } from './row-request';
+import {
+  decodeRowRequest,
+  encodeRowResponse,
+  followingRequest,
+  type RowRequest,
+  type RowResponse,
+} from './row-request';
 
 export interface RowServerOptions {
   readonly directory: Pick<Directory, 'namespaces' | 'commandLevel'>;
@@ -26,17 +33,14 @@ export class RowServer {
     this.copies = new RowCopies(options.clock);
   }
 
-  /** Serves another node, which must be one that may hold the namespace's new group. */
-  serve(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
-    const request = decodeRowRequest(body);
-    const { directory, regionPolicy, digest } = this.options;
-    const to = directory.namespaces.get(request.ns)?.movingTo;
-    if (to === undefined || !regionPolicy.allows(to, from)) {
-      return Promise.reject(
-        new StateError('region_not_allowed', 'The namespace is not being moved to this node.'),
-      );
-    }
-    return Promise.resolve(seal(encodeRowResponse(this.page(from, request)), digest));
+  /** Serves a single page to another node. */
+  serve(from: MemberId, body: Uint8Array): Uint8Array {
+    return seal(encodeRowResponse(this.pageForPeer(from, decodeRowRequest(body))), this.options.digest);
+  }
+
+  /** Serves the requested page, and the following ones of its stage or round. */
+  download(from: MemberId, body: Uint8Array): PageSource {
+    return { pages: this.pagesFrom(from, decodeRowRequest(body)) };
   }
 
   /** Throws if the namespace is not in the requested stage in the group, or not yet. */
@@ -46,6 +50,23 @@ export class RowServer {
     if (page.next?.from !== undefined && this.options.directory.commandLevel < LIVE_MOVES_LEVEL)
       throw moved();
     return page;
+  }
+
+  private *pagesFrom(from: MemberId, first: RowRequest): Generator<Uint8Array, void> {
+    for (let request: RowRequest | undefined = first; request !== undefined;) {
+      const page = this.pageForPeer(from, request);
+      yield seal(encodeRowResponse(page), this.options.digest);
+      request = followingRequest(request, page);
+    }
+  }
+
+  /** The node must be one that may hold the namespace's new group. */
+  private pageForPeer(from: MemberId, request: RowRequest): RowResponse {
+    const { directory, regionPolicy } = this.options;
+    const to = directory.namespaces.get(request.ns)?.movingTo;
+    if (to === undefined || !regionPolicy.allows(to, from))
+      throw new StateError('region_not_allowed', 'The namespace is not being moved to this node.');
+    return this.page(from, request);
   }
 
   private rowsOf(from: MemberId, request: RowRequest): RowResponse {

@@ -46,6 +46,7 @@ export class LogCopy {
   private spentBytes = 0;
   private remainingBytes: number;
   private unconfirmedBytes = 0;
+  private lastStep: Promise<unknown> = Promise.resolve();
 
   constructor(
     private readonly plan: LogCopyPlan,
@@ -81,7 +82,14 @@ export class LogCopy {
   }
 
   /** Counts a step before it enters the log. Rejects with `noRoom` if it must not. */
-  async spend(stepBytes: number): Promise<void> {
+  spend(stepBytes: number): Promise<void> {
+    // A step must not pass while an earlier one waits for the members to confirm their room.
+    const step = this.lastStep.then(() => this.spendInTurn(stepBytes));
+    this.lastStep = step.catch(() => undefined);
+    return step;
+  }
+
+  private async spendInTurn(stepBytes: number): Promise<void> {
     if (stepBytes > this.remainingBytes) {
       this.release();
       const excessBytes = this.spentBytes - this.plan.stepsBytes;

@@ -1,26 +1,24 @@
-import { StateError, type GroupId, type MemberId } from '#contracts';
+import { NO_MEMBER, StateError, type GroupId, type MemberId } from '#contracts';
 import type { Message } from '#raft';
 import { readApplied, type Digest } from '#state-machine';
 import { isNoRoom } from '../../disk/no-room';
 import { PeerKind } from '../../protocol/peer-kinds';
-import type { Clock, Network } from '../../ports';
 import type { StateCopies, StateCopy } from '../copies/state-copies';
 import type { Driver } from '../driver';
 import { INSTALLED_KEY, encodeInstalled } from '../replica-rows';
 import type { Replica } from '../replica';
 import { UncertainInstall } from '../uncertain-install';
-import { RowJoiner, decodeChunk, encodeChunkRequest, unseal, type Chunk } from './chunk';
+import { RowJoiner, decodeChunk, encodeChunkRequest, unseal } from './chunk';
+import type { Download, Downloads } from './downloads';
 
 export interface SnapshotReceiverOptions {
-  readonly network: Network;
+  readonly downloads: Downloads;
   readonly driver: Pick<Driver, 'get'>;
   readonly stateCopies: StateCopies;
   /** Groups whose next state is being built on this node; one at a time for each group. */
   readonly building: Set<GroupId>;
-  readonly clock: Clock;
   readonly digest: Digest;
-  readonly chunkTimeoutMs: number;
-  /** Maximum number of requests for one chunk, with a short delay between them, before the transfer is aborted. */
+  /** A transfer is aborted after this many failed requests in a row, if another node can send the state. */
   readonly attempts: number;
   /** {@link Driver.step}. */
   readonly step: (replica: Replica, message: Message) => void;
@@ -29,8 +27,6 @@ export interface SnapshotReceiverOptions {
   readonly onFatal: (error: Error) => void;
   readonly onInstalled: (replica: Replica) => void;
 }
-
-const RETRY_MS = 200;
 
 /**
  * The receiving side of a snapshot. It fetches the offered state into a store beside the current one, verifies and
@@ -89,7 +85,11 @@ export class SnapshotReceiver {
   private async fetch(replica: Replica, message: Message): Promise<void> {
     const next = await this.options.stateCopies.begin('catch_up', replica.group, message.from);
     try {
-      await this.copy(replica.group, message.from, next);
+      // A broken link is worth waiting for, unless another leader can send its state.
+      const isOnlySource = (): boolean =>
+        this.options.driver.get(replica.group) === replica &&
+        [message.from, NO_MEMBER].includes(replica.leader);
+      await this.copy(replica.group, message.from, next, isOnlySource);
       const { appliedIndex } = readApplied(next.store);
       if (!this.running || replica.status().commit >= appliedIndex) {
         await next.abandon();
@@ -115,47 +115,33 @@ export class SnapshotReceiver {
   }
 
   /** Copies a member's state into an empty store, and marks it as installed. That member need not be the leader. */
-  async copy(group: GroupId, from: MemberId, copy: StateCopy): Promise<void> {
-    const into = copy.store;
-    const joiner = new RowJoiner();
-    let chunk = await this.chunk(group, from, 0, 0);
-    for (;;) {
-      // The sender reads the next chunk while this one is stored.
-      const { rows, totalRows, transfer, sequence } = chunk;
-      const next = totalRows === undefined ? this.chunk(group, from, transfer, sequence + 1) : undefined;
-      next?.catch(() => undefined);
-      this.options.network.flush?.();
-      into.write({ puts: joiner.join(rows), deletes: [] });
-      if (next === undefined) break;
-      copy.checkRoom();
-      chunk = await next;
-    }
-    if (chunk.totalRows !== joiner.count) {
-      throw new Error(`incomplete snapshot: received ${joiner.count} of ${chunk.totalRows} rows`);
-    }
-    into.write({ puts: [[INSTALLED_KEY, encodeInstalled(readApplied(into).appliedIndex)]], deletes: [] });
+  async copy(group: GroupId, from: MemberId, copy: StateCopy, isOnlySource = () => false): Promise<void> {
+    const { downloads, attempts } = this.options;
+    const download = downloads.open({
+      from,
+      kind: PeerKind.snapshotChunk,
+      retries: (failures) => this.running && (failures < attempts || isOnlySource()),
+    });
+    await this.storeChunks(group, download, copy).finally(() => download.close());
+    const installed = encodeInstalled(readApplied(copy.store).appliedIndex);
+    copy.store.write({ puts: [[INSTALLED_KEY, installed]], deletes: [] });
   }
 
-  private async chunk(group: GroupId, from: MemberId, transfer: number, sequence: number): Promise<Chunk> {
-    const { network, chunkTimeoutMs, attempts, digest } = this.options;
-    const request = encodeChunkRequest({ group, transfer, sequence });
-    for (let attempt = 1; ; attempt++) {
+  private async storeChunks(group: GroupId, download: Download, copy: StateCopy): Promise<void> {
+    const joiner = new RowJoiner();
+    let transfer = 0;
+    for (let sequence = 0; ; sequence++) {
+      const page = await download.page(encodeChunkRequest({ group, transfer, sequence }));
       if (!this.running) throw new StateError('draining', 'The node is stopping.');
-      try {
-        const body = await network.request(from, PeerKind.snapshotChunk, request, {
-          timeoutMs: chunkTimeoutMs,
-          lane: 'bulk',
-        });
-        const chunk = decodeChunk(unseal(body, digest));
-        if ((transfer !== 0 && chunk.transfer !== transfer) || chunk.sequence !== sequence) {
-          throw new Error(`requested snapshot chunk ${sequence}, but received ${chunk.sequence}`);
-        }
-        return chunk;
-      } catch (error) {
-        const startOver = error instanceof StateError && error.code === 'conflict';
-        if (startOver || attempt >= attempts) throw error;
-        await new Promise<void>((resolve) => this.options.clock.after(RETRY_MS, resolve));
-      }
+      const chunk = decodeChunk(unseal(page, this.options.digest));
+      if ((transfer !== 0 && chunk.transfer !== transfer) || chunk.sequence !== sequence)
+        throw new Error(`requested snapshot chunk ${sequence}, but received ${chunk.sequence}`);
+      transfer = chunk.transfer;
+      copy.store.write({ puts: joiner.join(chunk.rows), deletes: [] });
+      if (chunk.totalRows === joiner.count) return;
+      if (chunk.totalRows !== undefined)
+        throw new Error(`incomplete snapshot: received ${joiner.count} of ${chunk.totalRows} rows`);
+      copy.checkRoom();
     }
   }
 }

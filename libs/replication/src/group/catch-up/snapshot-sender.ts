@@ -2,7 +2,8 @@ import { StateError, type GroupId, type MemberId } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { Clock } from '../../ports';
 import type { Replica } from '../replica';
-import { decodeChunkRequest, encodeChunk, seal, splitRows, type Row } from './chunk';
+import { decodeChunkRequest, encodeChunk, seal, splitRows, type ChunkRequest, type Row } from './chunk';
+import type { PageSource } from './download-server';
 
 export interface SnapshotSenderOptions {
   readonly clock: Clock;
@@ -16,6 +17,7 @@ export interface SnapshotSenderOptions {
 }
 
 interface Transfer {
+  readonly id: number;
   readonly group: GroupId;
   readonly to: MemberId;
   readonly rows: Iterator<Row>;
@@ -24,6 +26,7 @@ interface Transfer {
   sequence: number;
   /** The chunk sent most recently, in case the connection broke before it arrived. */
   last: Uint8Array;
+  isComplete: boolean;
   usedMs: number;
 }
 
@@ -31,9 +34,8 @@ const FIRST_KEY = new Uint8Array([0]);
 const AFTER_LAST_KEY = new Uint8Array([0xff]);
 
 /**
- * The sending side of a snapshot. It scans the replica's state from the first request on and sends one chunk for each
- * request, which limits the rate. The chunk sent most recently can be requested again, so a broken connection costs one
- * chunk. The scan shows the state as of its opening, while writes continue.
+ * The sending side of a snapshot. It scans the replica's state from the first request on, as fast as the receiver
+ * requests the chunks. The scan shows the state as of its opening, while writes continue.
  */
 export class SnapshotSender {
   private readonly transfers = new Map<number, Transfer>();
@@ -51,32 +53,15 @@ export class SnapshotSender {
     this.offers.set(`${group}/${to}`, { group, to, sinceMs: this.options.clock.monotonicMs() });
   }
 
-  /** Serves a request for a chunk. Rejects with `conflict` if the transfer must start again. */
-  serve(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
-    const { group, transfer: id, sequence } = decodeChunkRequest(body);
-    if (!this.options.mayHave(group, from)) {
-      return Promise.reject(
-        new StateError('region_not_allowed', 'The group may not leave the regions of its placement.'),
-      );
-    }
-    const nowMs = this.options.clock.monotonicMs();
-    const offer = this.offers.get(`${group}/${from}`);
-    if (offer !== undefined) offer.sinceMs = nowMs;
-    if (id === 0) return Promise.resolve(this.open(group, from, nowMs));
-    const transfer = this.transfers.get(id);
-    if (transfer === undefined || transfer.to !== from || transfer.group !== group) {
-      return Promise.reject(new StateError('conflict', 'The snapshot transfer was closed; start it again.'));
-    }
-    transfer.usedMs = nowMs;
-    if (sequence === transfer.sequence) return Promise.resolve(transfer.last);
-    if (sequence !== transfer.sequence + 1) {
-      return Promise.reject(
-        new StateError('conflict', 'The snapshot transfer is at another chunk; start it again.'),
-      );
-    }
-    transfer.sequence = sequence;
-    transfer.last = this.next(id, transfer);
-    return Promise.resolve(transfer.last);
+  /** Serves a request for a single chunk. Throws `conflict` if the transfer must start again. */
+  serve(from: MemberId, body: Uint8Array): Uint8Array {
+    return this.advance(from, decodeChunkRequest(body)).last;
+  }
+
+  /** Serves the requested chunk and all following ones. */
+  download(from: MemberId, body: Uint8Array): PageSource {
+    const transfer = this.advance(from, decodeChunkRequest(body));
+    return { pages: this.chunksOf(transfer), keepOpen: () => this.keepOpen(transfer) };
   }
 
   stop(): void {
@@ -84,7 +69,40 @@ export class SnapshotSender {
     for (const id of this.transfers.keys()) this.end(id);
   }
 
-  private open(group: GroupId, to: MemberId, nowMs: number): Uint8Array {
+  private *chunksOf(transfer: Transfer): Generator<Uint8Array, void> {
+    const { id, group, to } = transfer;
+    try {
+      yield transfer.last;
+      while (!transfer.isComplete)
+        yield this.advance(to, { group, transfer: id, sequence: transfer.sequence + 1 }).last;
+    } finally {
+      this.end(id);
+    }
+  }
+
+  /** Returns the transfer with the requested chunk as its last one. */
+  private advance(from: MemberId, { group, transfer: id, sequence }: ChunkRequest): Transfer {
+    if (!this.options.mayHave(group, from))
+      throw new StateError('region_not_allowed', 'The group may not leave the regions of its placement.');
+    const transfer = id === 0 ? this.open(group, from) : this.transfers.get(id);
+    if (transfer === undefined || transfer.to !== from || transfer.group !== group)
+      throw new StateError('conflict', 'The snapshot transfer was closed; start it again.');
+    this.keepOpen(transfer);
+    if (sequence === transfer.sequence) return transfer;
+    if (sequence !== transfer.sequence + 1)
+      throw new StateError('conflict', 'The snapshot transfer is at another chunk; start it again.');
+    transfer.sequence = sequence;
+    transfer.last = this.next(id, transfer);
+    return transfer;
+  }
+
+  private keepOpen(transfer: Transfer): void {
+    transfer.usedMs = this.options.clock.monotonicMs();
+    const offer = this.offers.get(`${transfer.group}/${transfer.to}`);
+    if (offer !== undefined) offer.sinceMs = transfer.usedMs;
+  }
+
+  private open(group: GroupId, to: MemberId): Transfer {
     const replica = this.options.replica(group);
     if (replica === undefined || replica.applied === 0) {
       throw new StateError('not_ready', 'This node has no state of the group to send.');
@@ -93,6 +111,7 @@ export class SnapshotSender {
     const id = this.nextTransfer++;
     const rows = splitRows(replica.store.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY }));
     const transfer: Transfer = {
+      id,
       group,
       to,
       rows,
@@ -100,21 +119,21 @@ export class SnapshotSender {
       rowCount: 0,
       sequence: 0,
       last: new Uint8Array(0),
-      usedMs: nowMs,
+      isComplete: false,
+      usedMs: 0,
     };
     this.transfers.set(id, transfer);
     transfer.last = this.next(id, transfer);
-    return transfer.last;
+    return transfer;
   }
 
   private next(id: number, transfer: Transfer): Uint8Array {
     const rows: Row[] = [];
     let bytes = 0;
-    let ended = false;
     while (bytes < this.options.chunkBytes) {
       const row = transfer.rows.next();
       if (row.done === true) {
-        ended = true;
+        transfer.isComplete = true;
         break;
       }
       const [key, value] = row.value;
@@ -123,7 +142,7 @@ export class SnapshotSender {
       if (key !== transfer.lastKey) transfer.rowCount += 1;
       transfer.lastKey = key;
     }
-    const totalRows = ended ? transfer.rowCount : undefined;
+    const totalRows = transfer.isComplete ? transfer.rowCount : undefined;
     return seal(
       encodeChunk({ transfer: id, sequence: transfer.sequence, totalRows, rows }),
       this.options.digest,
