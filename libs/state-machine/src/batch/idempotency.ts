@@ -1,13 +1,4 @@
-import {
-  ByteReader,
-  ByteWriter,
-  decodeOutcome,
-  decodeUtf8,
-  encodeOutcome,
-  encodeUtf8,
-  sizedLength,
-  utf8Length,
-} from '#codec';
+import { ByteReader, ByteWriter, decodeOutcome, decodeUtf8, encodeOutcome, encodeUtf8 } from '#codec';
 import {
   type Applied,
   type CallOutcome,
@@ -18,6 +9,8 @@ import {
   type OperationResult,
 } from '#contracts';
 import type { BatchState, OpenNamespace } from './batch-state';
+import { decodeRecord, encodeRecord, type RecordRow, referredBytes } from './record-row';
+import { referToRemaining, referToVersions, releaseVersions, withVersions } from './record-versions';
 import { readApplied } from '../rows/counters';
 import { requestedRound, ROUND_KEY } from '../rows/erasure-rows';
 import { ExpiryKind, NO_VALUE } from '../store/format';
@@ -88,7 +81,7 @@ export function recordedOutcome(
     const detail = 'the idempotency key was used with another payload in the last 24 hours';
     return rejected('idempotency_key_reused', detail);
   }
-  const outcome = decodeOutcome(record.outcome);
+  const outcome = outcomeOfRecord(state.rows, namespace.number, record);
   // The retry has put the erased data into the log again. No snapshot has it.
   if (isErased(outcome)) state.rows.put(ROUND_KEY, requestedRound(state.rows, state.counters.commitSeq + 1));
   return unchanged({ ...outcome, replayed: true });
@@ -152,15 +145,23 @@ export function copyNewestRecords(state: BatchState, from: number, to: OpenNames
     const key = state.rows.get(recordOrderKey(from, number));
     const row = key && state.rows.get(idempotencyRecordKey(from, key));
     if (!key || !row) continue;
-    bytes += row.length;
-    newest.push([key, decodeRecord(row)]);
+    const record = decodeRecord(row);
+    bytes += row.length + referredBytes(record);
+    newest.push([key, record]);
   }
-  for (const [key, { fingerprint, expiresAtMs, outcome }] of newest.reverse()) {
+  for (const [key, record] of newest.reverse()) {
+    const { fingerprint, expiresAtMs } = record;
     if (expiresAtMs <= tsMs) continue;
     // Digests are only looked up in a namespace that had an erasure.
     if (isDigest(key)) to.erasedThrough ??= 0 as CommitSeq;
     const made = { tsMs: expiresAtMs - LIMITS.idempotencyMs, limits: NAMESPACE_LIMITS };
-    storeRecord(state, to, { key: decodeUtf8(key), fingerprint }, decodeOutcome(outcome), made);
+    storeRecord(
+      state,
+      to,
+      { key: decodeUtf8(key), fingerprint },
+      outcomeOfRecord(state.rows, from, record),
+      made,
+    );
   }
 }
 
@@ -178,14 +179,24 @@ export function storeRecord(
   let totals = replaced ? dropRecord(state, ns.number, keyBytes, replaced, before) : before;
   const expiresAtMs = tsMs + limits.lifetimeMs;
   const number = totals.next;
-  const row = encodeRecord({ number, expiresAtMs, fingerprint, outcome: encodeOutcome(outcome) });
+  const short = state.budget.isOn
+    ? referToVersions(state.rows, ns.number, outcome)
+    : { outcome, versions: [] };
+  const record = {
+    number,
+    expiresAtMs,
+    fingerprint,
+    versions: short.versions,
+    outcome: encodeOutcome(short.outcome),
+  };
+  const row = encodeRecord(record);
   state.rows.put(idempotencyRecordKey(ns.number, keyBytes), row);
   state.rows.put(recordOrderKey(ns.number, number), keyBytes);
   totals = {
     ...totals,
     next: number + 1,
     records: totals.records + 1,
-    bytes: totals.bytes + sizeOf(keyBytes, row),
+    bytes: totals.bytes + sizeOf(keyBytes, row, record),
   };
   if (totals.timerMs === 0) totals = setTimer(state, ns.number, totals, expiresAtMs);
   while (totals.records > limits.records || (totals.bytes > limits.bytes && totals.records > 1)) {
@@ -222,8 +233,8 @@ export function expireRecords(
   return { dropped, nextMs };
 }
 
-export function outcomeOfRecord(row: Uint8Array): CommandOutcome {
-  return decodeOutcome(decodeRecord(row).outcome);
+export function outcomeOfRecord(reader: StateReader, ns: number, record: RecordRow): CommandOutcome {
+  return withVersions(reader, ns, decodeOutcome(record.outcome));
 }
 
 /**
@@ -236,16 +247,19 @@ export function eraseRecord(
   [keyBytes, row]: readonly [key: Uint8Array, row: Uint8Array],
   replacement: CommandOutcome | undefined,
 ): void {
-  let totals = dropRecord(state, ns.number, keyBytes, row, readTotals(state.rows, ns.number));
+  const drop = replacement ? dropRows : dropRecord;
+  let totals = drop(state, ns.number, keyBytes, row, readTotals(state.rows, ns.number));
   if (replacement) {
     const key = erasedKey(state.digest, keyBytes);
     const expired = state.rows.get(idempotencyRecordKey(ns.number, key));
     if (expired) totals = dropRecord(state, ns.number, key, expired, totals);
-    const record = { ...decodeRecord(row), outcome: encodeOutcome(replacement) };
+    const before = decodeRecord(row);
+    const { outcome, versions } = referToRemaining(state.rows, ns.number, replacement, before.versions);
+    const record = { ...before, versions, outcome: encodeOutcome(outcome) };
     const replaced = encodeRecord(record);
     state.rows.put(idempotencyRecordKey(ns.number, key), replaced);
     state.rows.put(recordOrderKey(ns.number, record.number), key);
-    totals = { ...totals, records: totals.records + 1, bytes: totals.bytes + sizeOf(key, replaced) };
+    totals = { ...totals, records: totals.records + 1, bytes: totals.bytes + sizeOf(key, replaced, record) };
     ns.erasedThrough ??= 0 as CommitSeq;
   }
   state.rows.put(recordTotalsKey(ns.number), encodeTotals(totals));
@@ -283,9 +297,22 @@ function dropRecord(
   row: Uint8Array,
   totals: RecordTotals,
 ): RecordTotals {
+  releaseVersions(state.rows, ns, decodeRecord(row).versions);
+  return dropRows(state, ns, keyBytes, row, totals);
+}
+
+/** Removes a record, but keeps the versions that it refers to. */
+function dropRows(
+  state: BatchState,
+  ns: number,
+  keyBytes: Uint8Array,
+  row: Uint8Array,
+  totals: RecordTotals,
+): RecordTotals {
+  const record = decodeRecord(row);
   state.rows.delete(idempotencyRecordKey(ns, keyBytes));
-  state.rows.delete(recordOrderKey(ns, decodeRecord(row).number));
-  return { ...totals, records: totals.records - 1, bytes: totals.bytes - sizeOf(keyBytes, row) };
+  state.rows.delete(recordOrderKey(ns, record.number));
+  return { ...totals, records: totals.records - 1, bytes: totals.bytes - sizeOf(keyBytes, row, record) };
 }
 
 function expiryOfFirst(state: BatchState, ns: number, { first, next }: RecordTotals): number | undefined {
@@ -294,33 +321,9 @@ function expiryOfFirst(state: BatchState, ns: number, { first, next }: RecordTot
   return row && decodeRecord(row).expiresAtMs;
 }
 
-/** The key is stored twice: in the record and in the order table. */
-function sizeOf(keyBytes: Uint8Array, row: Uint8Array): number {
-  return 2 * keyBytes.length + row.length;
-}
-
-interface RecordRow {
-  readonly number: number;
-  readonly expiresAtMs: number;
-  readonly fingerprint: string;
-  readonly outcome: Uint8Array;
-}
-
-function encodeRecord({ number, expiresAtMs, fingerprint, outcome }: RecordRow): Uint8Array {
-  const writer = new ByteWriter(14 + sizedLength(utf8Length(fingerprint)) + outcome.length);
-  writer.u64(number);
-  writer.u48(expiresAtMs);
-  writer.string(fingerprint);
-  writer.raw(outcome);
-  return writer.finish();
-}
-
-function decodeRecord(row: Uint8Array): RecordRow {
-  const bytes = new ByteReader(row);
-  const number = bytes.u64();
-  const expiresAtMs = bytes.u48();
-  const fingerprint = bytes.string();
-  return { number, expiresAtMs, fingerprint, outcome: bytes.raw(bytes.remaining) };
+/** The key is stored twice: in the record and in the order table. Versions count, because a record can outlive the history. */
+function sizeOf(keyBytes: Uint8Array, row: Uint8Array, record: RecordRow): number {
+  return 2 * keyBytes.length + row.length + referredBytes(record);
 }
 
 function readTotals(reader: StateReader, ns: number): RecordTotals {

@@ -15,6 +15,8 @@ import { ChangeRow, decodeCommit, encodeCommit, withoutEnded } from '../rows/cha
 import { Table } from '../store/format';
 import { HeadRow, readLabels } from '../rows/head-row';
 import { eraseRecord, isDigest, outcomeOfRecord } from '../batch/idempotency';
+import { decodeRecord, referredBytes } from '../batch/record-row';
+import { keepForRecord } from '../batch/record-versions';
 import { findValue } from '../json/json-spans';
 import {
   changeKey,
@@ -23,6 +25,7 @@ import {
   joinKey,
   namespacePrefix,
   prefixRange,
+  readPosition,
   versionKey,
 } from '../store/keys';
 import { ObjectFilter } from '../planner/object-filter';
@@ -178,6 +181,8 @@ export class RemovalStep {
     const isDeleted = following?.change.isPut === false;
     const erased = isDeleted ? [...oldest, following] : oldest;
     for (const [at, { key, seq, change }] of erased.entries()) {
+      // The phase `records` erases it there.
+      keepForRecord(state.rows, ns.number, readPosition(key));
       state.rows.delete(key);
       state.rows.delete(versionKey(ns.number, change.id, seq));
       ns.changes -= 1;
@@ -263,7 +268,9 @@ export class RemovalStep {
   /** Any key may name an erased object, also that of a record which doesn't show the object of its request. */
   private checkRecord([row, value]: Row): void {
     const key = row.subarray(PREFIX_BYTES);
-    const outcome = outcomeOfRecord(value);
+    const record = decodeRecord(value);
+    this.spend(referredBytes(record));
+    const outcome = outcomeOfRecord(this.state.rows, this.ns.number, record);
     const { digestsKeys } = this.erasure;
     const erase = (replacement?: CommandOutcome): void =>
       eraseRecord(this.state, this.ns, [key, value], replacement);

@@ -1,5 +1,6 @@
 import type { Applied, CommitSeq, CompactCommand, Lifetime, TrimCommand } from '#contracts';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
+import { keepForRecord } from '../batch/record-versions';
 import { ChangeRow, type CommitRow, decodeCommit } from '../rows/change-row';
 import { encodeForkRow, readOrigin } from '../rows/fork-rows';
 import { owesRepair } from '../rows/repair-rows';
@@ -189,6 +190,7 @@ function removeChange(
   { isPut, id, endedSeq, endedOperation }: ChangeRow,
 ): void {
   if (endedSeq !== 0) {
+    keepForRecord(rows, ns.number, { seq: endedSeq, operation: endedOperation });
     rows.delete(versionKey(ns.number, id, endedSeq));
     rows.delete(changeKey(ns.number, endedSeq, endedOperation));
     ns.changes -= 1;
