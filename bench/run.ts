@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util';
 import { failoverBench } from './cluster/failover';
 import { largeBench } from './cluster/large-bench';
 import { moveBench } from './cluster/move-bench';
+import { transferBench } from './cluster/transfer-bench';
 import { consoleBench } from './console';
 import { conversationsBench } from './conversations';
 import { failuresBench } from './failures/failures-bench';
@@ -45,6 +46,7 @@ interface Bench {
 
 const MANY_OBJECTS = 1_000_000;
 const MOVED_OBJECTS = 100_000;
+const TRANSFERRED_OBJECTS = 15_000;
 const FORKED_OBJECTS = 100_000;
 const MEMORIES = 100_000;
 
@@ -85,6 +87,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   move: {
     about: 'write latency while a namespace of 100000 objects moves',
     run: ({ rounds, objects = MOVED_OBJECTS, print }) => moveBench({ rounds, objects, print }),
+  },
+  transfers: {
+    about: 'a new replica and a moving namespace on a link of 10 MB/s with a round trip of 80 ms',
+    run: ({ objects = TRANSFERRED_OBJECTS, print }) => transferBench({ objects, print }),
   },
   queries: {
     about: 'indexed queries among a million objects, patches, batches, disk space of history',

@@ -16,6 +16,8 @@ export class LinkRelay {
   private readonly pairs = new Set<Pair>();
   private cutOff = false;
   private delayMs = 0;
+  private bytesPerSecond = Infinity;
+  private readonly busyUntilMs = { dialer: 0, target: 0 };
   /** Number of earlier bytes that are searched again together with the next ones. */
   private keptBytes = 0;
   private readonly announced: { dialer?: AnnouncedVersions; target?: AnnouncedVersions } = {};
@@ -66,14 +68,15 @@ export class LinkRelay {
     }
   }
 
-  /** Delays all following data in both directions of a connection. */
-  slowDown(delayMs: number): void {
+  /** Delays all following data in both directions of a connection. All connections share the rate of a direction. */
+  slowDown(delayMs: number, bytesPerSecond = Infinity): void {
+    this.bytesPerSecond = bytesPerSecond;
     this.delayMs = delayMs;
   }
 
   /** Accepts new connections again. Closes the ones that were cut, because they have lost data. */
   heal(): void {
-    this.delayMs = 0;
+    this.slowDown(0);
     if (!this.cutOff) return;
     this.cutOff = false;
     for (const pair of [...this.pairs]) this.drop(pair);
@@ -126,7 +129,7 @@ export class LinkRelay {
       }
       // Keeps the order of the bytes, also when the delay ends while some are still waiting.
       if (this.delayMs > 0 || lateChunks > 0) {
-        const dueMs = performance.now() + this.delayMs;
+        const dueMs = this.passedMs(from === pair.dialer ? 'dialer' : 'target', bytes) + this.delayMs;
         lateChunks++;
         late = late.then(async () => {
           const leftMs = dueMs - performance.now();
@@ -141,6 +144,12 @@ export class LinkRelay {
         to.once('drain', () => this.cutOff || from.resume());
       }
     });
+  }
+
+  private passedMs(sender: 'dialer' | 'target', bytes: Buffer): number {
+    const startMs = Math.max(performance.now(), this.busyUntilMs[sender]);
+    this.busyUntilMs[sender] = startMs + (1_000 * bytes.length) / this.bytesPerSecond;
+    return this.busyUntilMs[sender];
   }
 
   private drop(pair: Pair): void {

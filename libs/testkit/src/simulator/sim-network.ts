@@ -19,7 +19,25 @@ interface Direction {
   /** Whether the sender has noticed the cut. */
   closed: boolean;
   lastArrivalMs: number;
-  readonly distanceMs: number;
+  distanceMs: number;
+  bottleneck?: Bottleneck;
+}
+
+/** Limits the rate of one direction. All lanes share its queue, so a transfer can delay heartbeats. */
+export class Bottleneck {
+  carriedBytes = 0;
+  longestWaitMs = 0;
+  private busyUntilMs = 0;
+
+  constructor(private readonly bytesPerSecond: number) {}
+
+  /** Returns the time at which a frame has passed. */
+  pass(nowMs: number, bytes: number): number {
+    this.carriedBytes += bytes;
+    this.longestWaitMs = Math.max(this.longestWaitMs, this.busyUntilMs - nowMs);
+    this.busyUntilMs = Math.max(nowMs, this.busyUntilMs) + (1_000 * bytes) / this.bytesPerSecond;
+    return this.busyUntilMs;
+  }
 }
 
 interface Outstanding {
@@ -97,6 +115,11 @@ export class SimNetwork {
     this.announce(member, false);
   }
 
+  /** Gives one direction of a link another distance, and a limited rate. */
+  shape(from: MemberId, to: MemberId, distanceMs: number, bottleneck: Bottleneck): void {
+    Object.assign(this.direction(from, to), { distanceMs, bottleneck });
+  }
+
   cut(from: MemberId, to: MemberId): void {
     this.direction(from, to).cut = true;
   }
@@ -164,6 +187,7 @@ export class SimNetwork {
     this.options.inspect(from, to, kind, body);
     if (!this.isConnected(from, life, to)) return false;
     const { random, quality } = this.options;
+    this.occupy(from, to, body);
     this.carry(from, to, `frame ${from}>${to}`, (target) => target.onMessage(from, kind, body.slice()));
     if (random.chance(quality.duplicateShare)) {
       const late = (target: NetworkHandlers): void => target.onMessage(from, kind, body.slice());
@@ -198,6 +222,7 @@ export class SimNetwork {
       this.carry(from, to, `request ${from}>${to}`, (handlers) => {
         const done = (bytes: Uint8Array): void => {
           this.options.inspect(to, from, undefined, bytes);
+          this.occupy(to, from, bytes);
           answer(`response ${to}>${from}`, () => resolve(bytes.slice()));
         };
         const failed = (error: Error): void => {
@@ -208,6 +233,14 @@ export class SimNetwork {
         handlers.onRequest(from, kind, body.slice()).then(done, failed);
       });
     });
+  }
+
+  /** Frames arrive in order, so this delays the next frame and all behind it. */
+  private occupy(from: MemberId, to: MemberId, body: Uint8Array): void {
+    const direction = this.direction(from, to);
+    if (direction.bottleneck === undefined || direction.cut) return;
+    const passedMs = direction.bottleneck.pass(this.options.scheduler.nowMs, body.length);
+    direction.lastArrivalMs = Math.max(direction.lastArrivalMs, passedMs + direction.distanceMs);
   }
 
   private carry(from: MemberId, to: MemberId, what: string, arrive: (target: NetworkHandlers) => void): void {
