@@ -7,7 +7,7 @@ const token = mint(claims({ sub: 'officer', ns: '*' }));
 
 let test: TestServer;
 beforeAll(async () => {
-  test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
+  test = await startTestServer({ CAP_KEY_ACTIVE: KEY, ERASURE_ROUNDS_PER_DAY: '1' });
 });
 
 it.each<[number, string[], object | undefined]>([
@@ -39,4 +39,22 @@ it('starts one erasure for a repeated request, which only its namespace shows', 
   expect((await erase()).text).toBe(done.text);
   for (const path of [location.replace('demo', 'other'), `${location}x`])
     expect((await test.send('GET', path, { token })).status).toBe(404);
+});
+
+it('shows when a receipt is due, and lets only an operator start the round earlier', async () => {
+  const start = (ns: string, as = mint(claims({ ns: 'admin://global', ops: ['ADMIN'] }))) =>
+    test.send('POST', '/admin/cluster/start-erasure-round', { json: { ns }, token: as });
+  const erase = () => test.send('POST', `${NS}/erase`, { json: { prefix: 'b' }, token });
+  const queued = await until('an erasure that waits for the next day', async () => {
+    const response = await erase();
+    return Date.parse(String(response.json().receipt_due_at)) > Date.now() + 80_000_000 && response;
+  });
+  expect((await start('agent://demo', mint(claims({ ops: ['DELETE'] })))).status).toBe(403);
+  expect((await start('no name')).status).toBe(400);
+  expect((await start('agent://demo')).json()).toMatchObject({ ns: 'agent://demo' });
+  const done = await until('the receipt', async () => {
+    const response = await test.send('GET', queued.headers.location ?? '', { token });
+    return response.json().state === 'done' && response;
+  });
+  expect(done.json()).not.toHaveProperty('receipt_due_at');
 });

@@ -179,6 +179,7 @@ const OPERATORS_OTHER_VERBS = [
   ['POST', '/admin/cluster/nodes'],
   ['DELETE', '/admin/cluster/nodes/x'],
   ['POST', '/admin/cluster/transfer-leader'],
+  ['POST', '/admin/cluster/start-erasure-round'],
   ['POST', '/admin/cluster/move-namespace'],
   ['GET', '/admin/namespaces'],
   ['GET', '/admin/namespaces/x'],

@@ -139,6 +139,7 @@ const OPERATIONS = [
   ['post', '/admin/explain-query'],
   ['post', '/admin/cluster/nodes'],
   ['post', '/admin/cluster/transfer-leader'],
+  ['post', '/admin/cluster/start-erasure-round'],
   ['post', '/admin/cluster/move-namespace'],
   ['delete', '/admin/cluster/nodes/{node_id}'],
   ['post', '/admin/snapshot'],

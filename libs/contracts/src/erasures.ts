@@ -61,10 +61,27 @@ export interface NodeConfirmation {
  */
 export interface ErasureRoundCommand {
   readonly kind: 'erasureRound';
+  /** The number of the round, or {@link EARLY_ROUND}. */
   readonly round: number;
   readonly nodes: readonly NodeConfirmation[];
-  /** The part of a day's allowance that a new round uses. */
+  /** The time in which the group regains a new round. */
   readonly costMs: number;
+}
+
+/** Instead of a round's number: an operator requests the next round at once. From command level 10 on. */
+export const EARLY_ROUND = 0;
+
+/** The times that decide when a group's next round is due. Rounds below command level 10 only record the first. */
+export interface RoundPace {
+  /** The time at which the whole allowance of rounds is available again. */
+  readonly spentUntilMs: number;
+  /** The start and the cost of the newest round. */
+  readonly openedMs?: number | undefined;
+  readonly costMs?: number | undefined;
+  /** The duration of the newest completed round. */
+  readonly tookMs?: number | undefined;
+  /** The time at which an operator has requested the next round. */
+  readonly requestedMs?: number | undefined;
 }
 
 /** The progress of an erasure. It contains neither the filter nor any id of an object. */
@@ -82,4 +99,6 @@ export interface ErasureStatus {
   readonly streams?: number | undefined;
   readonly nodes: readonly NodeConfirmation[];
   readonly givenUp?: readonly GivenUp[] | undefined;
+  /** Until it is done: the pace of its group, and whether its own round has opened. */
+  readonly pace?: (RoundPace & { readonly isInRound: boolean }) | undefined;
 }

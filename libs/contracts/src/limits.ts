@@ -64,7 +64,7 @@ export const LIMITS = {
   deletedObjects: 10_000,
   /** Tags that a merge or a deletion by a query may add and remove. Each is an index row, and the node waits for all. */
   changedTags: 100_000,
-  /** Erasures of a namespace without a receipt (a byte counts them), and the size of the filter of each as JSON. */
+  /** Erasures of a namespace that still remove rows (a byte counts them), and the size of the filter of each as JSON. */
   pendingErasures: 100,
   erasureFilterBytes: 16_384,
   /** Changes of a fork that one merge may apply, and conflicts that its error lists. */

@@ -7,18 +7,20 @@ export { isUnfiltered } from './query/count';
 export { claimSignals, type FreeObject, FreeObjects, type FreePage } from './leases/free-objects';
 export {
   awaitsSnapshots,
-  dueErasure,
   type Erasure,
   type ErasureRound,
   hasErasedNothing,
+  isRemoving,
   isRoundOpen,
-  nextErasingNamespace,
   NOTHING_ERASED,
   readErasureRound,
   readErasures,
+  readPendingErasure,
 } from './rows/erasure-rows';
 export { type PendingErasure, pendingErasures } from './erasure/pending-erasures';
 export * from './erasure/snapshot-erasure';
+export { hasClosingStep, nextRemoval } from './erasure/due-erasures';
+export { nextRoundMs, receiptDueMs, roundCostMs } from './erasure/round-pace';
 export { hasMatchingWrite } from './erasure/logged-writes';
 export { wasWritten } from './moves/written-namespace';
 export { entryExpires, rowsOfEntry } from './forks/copy';

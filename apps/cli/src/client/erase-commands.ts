@@ -74,6 +74,7 @@ function print(terminal: Terminal, options: ConnectionOptions, erasure: Erasure)
   terminal.out(
     `erasure ${id}: ${state}; objects: ${objects}, versions: ${versions}${streams ? `, streams: ${streams}` : ''}\n`,
   );
+  if (erasure.receipt_due_at) terminal.out(`receipt due: ${erasure.receipt_due_at}\n`);
   if (pending.length > 0) terminal.out(`waiting for: ${pending.join(', ')}\n`);
   if (erasure.waiting_for_disk) terminal.out(diskWaitLines(erasure.waiting_for_disk));
   if (!receipt) return;

@@ -126,13 +126,15 @@ test('skips an unavailable node, but sends a POST only once', async () => {
   expect(err).toContain('http://127.0.0.1:1');
 });
 
-test('remove-node and transfer-leader send the right requests', async () => {
+test('the commands that change a cluster send the right requests', async () => {
   node.reply = { status: 200, text: '{"state":"leaving"}' };
   expect((await run('remove-node a/b')).out).toContain('removing a/b');
   expect((await run('transfer-leader 1 node-2')).out).toContain('transferring group 1 to node-2');
+  expect((await run('start-erasure-round demo')).out).toContain('requested a round');
   expect(node.received.map(({ method, url, body }) => [method, url, body])).toEqual([
     ['DELETE', '/admin/cluster/nodes/a%2Fb', ''],
     ['POST', '/admin/cluster/transfer-leader', '{"group_id":1,"node_id":"node-2"}'],
+    ['POST', '/admin/cluster/start-erasure-round', '{"ns":"demo"}'],
   ]);
 });
 

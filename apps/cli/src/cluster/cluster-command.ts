@@ -42,13 +42,21 @@ Examples:
   $ agentstate cluster move-namespace agent://demo 2
 `;
 
+const ROUND_HELP = `${CONNECTION_HELP}
+The round serves the queued erasures of all namespaces in the group, and doesn't count toward ERASURE_ROUNDS_PER_DAY.
+
+Examples:
+  $ agentstate cluster start-erasure-round agent://demo
+`;
+
 export function clusterCommand(terminal: Terminal): Command {
   return new Command('cluster')
     .description('show and change a running cluster')
     .addCommand(statusCommand(terminal))
     .addCommand(removeCommand(terminal))
     .addCommand(transferCommand(terminal))
-    .addCommand(moveCommand(terminal));
+    .addCommand(moveCommand(terminal))
+    .addCommand(roundCommand(terminal));
 }
 
 function statusCommand(terminal: Terminal): Command {
@@ -98,6 +106,25 @@ function transferCommand(terminal: Terminal): Command {
         options,
         transfer,
         `transferring group ${group} to ${node}; agentstate cluster status shows the current leader\n`,
+      );
+    });
+}
+
+function roundCommand(terminal: Terminal): Command {
+  return requestCommand('start-erasure-round', ROUND_HELP)
+    .description('rewrite files for queued erasures at once')
+    .argument('<namespace>', 'name of a namespace in the group')
+    .action(async (ns: string, options: Options) => {
+      const round = await new AdminClient(options, terminal).send(
+        'POST',
+        '/admin/cluster/start-erasure-round',
+        { ns },
+      );
+      print(
+        terminal,
+        options,
+        round,
+        `requested a round; agentstate erasure ${ns} <id> shows the progress\n`,
       );
     });
 }

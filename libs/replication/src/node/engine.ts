@@ -106,6 +106,8 @@ export interface Engine {
   readonly snapshots: SnapshotOperations;
   /** Returns the disks for which the move, the indexes and the erasures of a namespace wait. It asks every node. */
   shortagesOf(ns: string): Promise<readonly Shortage[]>;
+  /** Makes the next round of erasures due in the group of a namespace. Resolves with that group, before the round runs. */
+  startErasureRound(ns: string): Promise<GroupId>;
   readiness(): readonly ReadinessCheck[];
   /** Hands leadership over to other nodes and continues to serve requests; called shortly before the node stops. */
   handOver(): Promise<void>;

@@ -5,7 +5,7 @@ import { balancePart } from '../features/balance/balance-part';
 import { type ChangesPart, changesPart } from '../features/changes/changes-part';
 import { claimsPart, type ClaimsPart } from '../features/claims/claims-part';
 import { type DiskReliefPart, diskReliefPart } from '../features/disk-relief/disk-relief-part';
-import { erasurePart } from '../features/erasure/erasure-part';
+import { type ErasurePart, erasurePart } from '../features/erasure/erasure-part';
 import { fairnessPart } from '../features/fairness/fairness-part';
 import { type ForksPart, forksPart } from '../features/forks/forks-part';
 import { healthPart } from '../features/health/health-part';
@@ -41,6 +41,7 @@ export interface Features {
     readonly quotas: QuotasPart['operations'];
     readonly runs: RunMetricsPart['operations'];
     readonly shortagesOf: ReservationsPart['shortagesOf'];
+    readonly startErasureRound: ErasurePart['startRound'];
     readonly partialCopies: DiskReliefPart['partialCopies'];
     readonly damage: RepairPart['damage'];
   };
@@ -60,6 +61,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const namespaces = namespacesPart(context, moves);
   const forks = forksPart(context, settings, namespaces.operations, reservations.copies);
   const regions = regionsPart(context, settings);
+  const erasure = erasurePart(context, settings, snapshots);
   const diskRelief = diskReliefPart(context);
   const repair = repairPart(context, settings, snapshots.operations);
   return {
@@ -76,7 +78,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       streamsPart(),
       forks,
       reservations,
-      // The last stage, so that it sees the commands as they enter the log.
+      // The last stage that delays commands, so that it sees the commands as they enter the log.
       fairnessPart(context, settings.observer),
       retentionPart(context, settings, (group) => snapshots.stored.trimmableTo(group)),
       indexesPart(context, settings, reservations.copies),
@@ -90,7 +92,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
         snapshots: snapshots.operations,
         regions: regions.planner,
       }),
-      erasurePart(context, settings, snapshots),
+      erasure,
       healthPart(context, { ...settings, electionTimeoutMs: electionTimeoutMs(settings) }),
       diskRelief,
       repair,
@@ -106,6 +108,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       quotas: quotas.operations,
       runs: runMetrics.operations,
       shortagesOf: reservations.shortagesOf,
+      startErasureRound: erasure.startRound,
       partialCopies: diskRelief.partialCopies,
       damage: repair.damage,
     },

@@ -3,6 +3,7 @@ import {
   type Applied,
   type ChangeBatch,
   type CommitSeq,
+  EARLY_ROUND,
   type ErasureCommand,
   type ErasureRoundCommand,
   type ErasureStepCommand,
@@ -11,17 +12,19 @@ import {
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { Table } from '../store/format';
 import { applyOnce, recordedOutcome } from '../batch/idempotency';
-import { namespacePrefix } from '../store/keys';
+import { namespacePrefix, prefixRange, tableRange } from '../store/keys';
 import { rejected, unchanged } from '../rows/rejection';
 import {
   awaitsSnapshots,
+  countedErasures,
+  decodeErasure,
   encodeRow,
   hasErasedNothing,
   NOTHING_ERASED,
-  readErasures,
   type Erasure,
   erasureKey,
   generationOf,
+  isRemoving,
   isRoundOpen,
   readErasureRound,
   readRow,
@@ -31,6 +34,7 @@ import {
 } from '../rows/erasure-rows';
 import { owesAnyRepair } from '../rows/repair-rows';
 import { RemovalStep } from './removal-step';
+import { paceAfterOpening } from './round-pace';
 
 /** Stores a new erasure. The leader carries it out in steps, so it survives crashes and changes of the leader. */
 export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: number): Applied {
@@ -38,9 +42,9 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
   const ns = state.namespace(command.ns) ?? state.createNamespace(command.ns);
   const known = command.digestsKeys && findErasure(state, command, tsMs);
   // No idempotency record stores this rejection, so that a retry can succeed.
-  if (!known && pendingOf(state, ns) >= LIMITS.pendingErasures) {
-    const detail = `the namespace has ${LIMITS.pendingErasures} erasures in progress; wait for their receipts, and combine filters with "in"`;
-    return rejected('rate_limited', detail, { retry_after: 60 });
+  if (!known && countedErasures(rows, ns.number) >= LIMITS.pendingErasures) {
+    const detail = `the namespace has ${LIMITS.pendingErasures} erasures in progress; try again later, and combine filters with "in"`;
+    return rejected('rate_limited', detail, { retry_after: state.budget.isOn ? 1 : 60 });
   }
   const applied =
     known ??
@@ -48,7 +52,7 @@ export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: n
       const id = (counters.commitSeq = (counters.commitSeq + 1) as CommitSeq);
       const { filter, provenance, digestsKeys, coversStreams } = command;
       ns.historyBytes ??= 0;
-      addPending(state, ns, 1);
+      addCounted(state, ns, 1);
       const erasure: Erasure = {
         id,
         filter,
@@ -115,8 +119,7 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
     rows.put(key, encodeRow(erasure));
     if (snapshots || awaitsSnapshots(erasure)) return done(state);
     // Another erasure still needs the marks for its snapshots. The last one removes them.
-    const isOther = ({ id, phase }: Erasure): boolean => id !== erasure.id && phase !== 'files';
-    if (erasure.phase === 'marks' && readErasures(rows, ns.number).some(isOther)) erasure.phase = 'files';
+    if (erasure.phase === 'marks' && sharesMarks(state, ns, erasure)) erasure.phase = 'files';
   }
   if (
     erasure.phase === 'files' &&
@@ -127,15 +130,30 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
     const receipt = encodeRow({ ...statusOf(rows, ns.name, erasure), state: 'done', completedMs: tsMs });
     rows.put(erasureKey(Table.erasureReceipts, ns.number, erasure.id), receipt);
     rows.delete(key);
-    addPending(state, ns, -1);
+    if (!erasure.isUncounted) addCounted(state, ns, -1);
     return done(state);
   }
   // A repair reads the versions that this step may erase, and may write further ones. Expire commands complete it.
   if (state.budget.isOn && owesAnyRepair(rows, ns.number)) return done(state);
   const changes = new RemovalStep(state, ns, erasure, { ...command, tsMs }).run();
   if (erasure.phase === 'files') joinNextRound(state, ns, erasure);
+  if (state.budget.isOn && !isRemoving(erasure) && !erasure.isUncounted) {
+    erasure.isUncounted = true;
+    addCounted(state, ns, -1);
+  }
   rows.put(key, encodeRow(erasure));
   return done(state, changes);
+}
+
+/** Whether another erasure of the namespace has not reached `files`. Usually the next one decides that. */
+function sharesMarks({ rows, budget }: BatchState, ns: OpenNamespace, { id, from }: Erasure): boolean {
+  const all = prefixRange(namespacePrefix(Table.erasures, ns.number));
+  const newer = { gte: erasureKey(Table.erasures, ns.number, id + 1), lt: all.lt };
+  const older = { gte: all.gte, lt: erasureKey(Table.erasures, ns.number, id) };
+  const hasCheckedOlder = budget.isOn && from !== '';
+  for (const range of hasCheckedOlder ? [newer] : [newer, older])
+    for (const [, row] of rows.scan(range)) if (decodeErasure(row).phase !== 'files') return true;
+  return false;
 }
 
 /** Also called after a move: the log of the new group has the rows that were copied before their removal. */
@@ -160,6 +178,7 @@ export function applyErasureRound(
   { round: number, nodes, costMs }: ErasureRoundCommand,
   tsMs: number,
 ): Applied {
+  if (number === EARLY_ROUND) return requestEarlyRound(state, tsMs);
   const { rows, counters } = state;
   const round = readErasureRound(rows);
   const { confirmed, nextSince: since } = round;
@@ -167,28 +186,33 @@ export function applyErasureRound(
   if (number !== confirmed.number + 1) return done(state);
   if (isRoundOpen(round)) {
     const isConfirmed = nodes.every(({ erasedMs }) => erasedMs !== undefined);
-    rows.put(
-      ROUND_KEY,
-      encodeRow({ ...round, nodes, confirmed: isConfirmed ? { number, nodes } : confirmed }),
-    );
+    const tookMs = round.openedMs === undefined ? undefined : tsMs - round.openedMs;
+    const end = isConfirmed ? { confirmed: { number, nodes }, tookMs } : {};
+    rows.put(ROUND_KEY, encodeRow({ ...round, nodes, ...end }));
   } else if (since !== undefined) {
-    const spentUntilMs = Math.max(round.spentUntilMs, tsMs) + costMs;
+    const pace = state.budget.isOn
+      ? paceAfterOpening(round, costMs, tsMs)
+      : { spentUntilMs: Math.max(round.spentUntilMs, tsMs) + costMs };
     rows.put(
       ROUND_KEY,
-      encodeRow({ number, index: counters.appliedIndex, since, spentUntilMs, nodes, confirmed }),
+      encodeRow({ number, index: counters.appliedIndex, since, ...pace, nodes, confirmed }),
     );
   }
   return done(state);
 }
 
-/** The number is stored, so that a rejected request doesn't read all filters. */
-function pendingOf({ rows }: BatchState, { number }: OpenNamespace): number {
-  return rows.get(namespacePrefix(Table.erasureReceipts, number))?.[0] ?? 0;
+/** Does nothing if the group has nothing to erase. */
+function requestEarlyRound(state: BatchState, tsMs: number): Applied {
+  const round = readErasureRound(state.rows);
+  const [erasure] = state.rows.scan({ ...tableRange(Table.erasures), limit: 1 });
+  if (erasure !== undefined || round.nextSince !== undefined)
+    state.rows.put(ROUND_KEY, encodeRow({ ...round, requestedMs: tsMs }));
+  return done(state);
 }
 
-function addPending(state: BatchState, ns: OpenNamespace, count: number): void {
+function addCounted(state: BatchState, ns: OpenNamespace, count: number): void {
   const writer = new ByteWriter(1);
-  writer.u8(pendingOf(state, ns) + count);
+  writer.u8(countedErasures(state.rows, ns.number) + count);
   state.rows.put(namespacePrefix(Table.erasureReceipts, ns.number), writer.finish());
 }
 

@@ -13,10 +13,13 @@ import {
   memberId,
   type Operation,
   ReplacedDetail,
+  RUN_IDS,
 } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
 import { evaluateRead, exportRows, firstWatchable, readApplied, readChanges, readNamespace } from '..';
-import { dueErasure, readErasureRound } from '../rows/erasure-rows';
+import { readErasureRound, readErasures } from '../rows/erasure-rows';
+import { Rules } from '../rows/rules-row';
+import { hasClosingStep, nextRemoval } from './due-erasures';
 
 const ns = 'agent://demo';
 const IDS = ['a', 'ab', 'b'];
@@ -59,7 +62,13 @@ function start(filter: ErasureFilter): number {
 }
 
 function takeSteps(limits = { limit: 2, limitBytes: 1e6 }, between = (): unknown => undefined): void {
-  const next = () => dueErasure(store, { ns, number: readNamespace(store, ns)!.number }, Infinity);
+  const { number } = readNamespace(store, ns)!;
+  // Steps without a report don't wait for snapshots.
+  const next = () =>
+    nextRemoval(store, number)?.erasure ??
+    readErasures(store, number).find((erasure) =>
+      hasClosingStep(store, { ns, number, erasure: { ...erasure, snapshots: [] } }),
+    );
   for (let due = next(), steps = 0; due; due = next()) {
     if (++steps > 1_000) throw new Error('the erasure does not end');
     run({ kind: 'erasureStep', ns, id: due.id, ...limits });
@@ -260,4 +269,23 @@ it('trims the oldest history of one namespace', () => {
   expect(historyOf('a')).toEqual(before.slice(0, 10));
   expect(readNamespace(store, 'other')).toMatchObject({ changes: 20, compactedThrough: 0 });
   expectConsistentTotals();
+});
+
+it('spares the children of a new run whose id a queued erasure has marked', () => {
+  run({ kind: 'rules', version: Rules.budget });
+  const tags = { user: SECRET, events: `${RUN_IDS.events}e`, children: '1' };
+  const parent = { ...put(`${RUN_IDS.run}r`, 'x'), type: 'runs.run', tags };
+  const child = { ...put(`${RUN_IDS.run}c`, 'x'), tags: { parent: 'r' } };
+  const removeRows = (filter: ErasureFilter): void => {
+    run({ kind: 'erasure', ns, filter, digestsKeys: true, coversStreams: true });
+    const next = () => nextRemoval(store, readNamespace(store, ns)!.number);
+    for (let due = next(); due; due = next())
+      run({ kind: 'erasureStep', ns, id: due.erasure.id, limit: 9, limitBytes: 1e6 });
+  };
+  write('first', parent, child);
+  removeRows(BY_TAG);
+  expect(historyOf(child.id)).toHaveLength(0);
+  write('second', child);
+  removeRows({ prefix: 'other' });
+  expect(historyOf(child.id)).toHaveLength(1);
 });

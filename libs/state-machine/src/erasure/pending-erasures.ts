@@ -1,16 +1,21 @@
+import { ByteReader, decodeUtf8 } from '#codec';
 import { readApplied } from '../rows/counters';
 import {
+  decodeErasure,
   type Erasure,
+  erasureKey,
   hasErasedNothing,
   hasUnscannedRows,
-  nextErasingNamespace,
-  readErasures,
 } from '../rows/erasure-rows';
-import { readNamespace } from '../rows/namespaces';
+import { type NamespaceRow, readNamespace } from '../rows/namespaces';
+import { Table } from '../store/format';
+import { namespaceNameKey, tableRange } from '../store/keys';
 import type { StateReader } from '../store/state-reader';
 
 export interface PendingErasure {
   readonly ns: string;
+  readonly number: number;
+  /** Without its filter, which can be large. */
   readonly erasure: Erasure;
   /** Whether it has matched nothing that any file of this cluster has stored. */
   readonly isEmpty: boolean;
@@ -18,20 +23,35 @@ export interface PendingErasure {
   readonly isBlocked: boolean;
 }
 
-/** Returns the erasures of a group that are in progress. */
-export function pendingErasures(reader: StateReader): readonly PendingErasure[] {
-  const all: PendingErasure[] = [];
-  for (
-    let next = nextErasingNamespace(reader, 0);
-    next;
-    next = nextErasingNamespace(reader, next.number + 1)
-  ) {
-    const { ns, number } = next;
-    if (ns === undefined) continue;
-    const row = readNamespace(reader, ns);
-    const isBlocked = hasUnscannedRows(reader, ns, number);
-    for (const erasure of readErasures(reader, number))
-      all.push({ ns, erasure, isBlocked, isEmpty: hasErasedNothing(erasure, row, readApplied(reader)) });
+/** Returns the erasures of a group that are in progress, by namespace and oldest first. */
+export function pendingErasures(
+  reader: StateReader,
+  { after, limit }: { readonly after?: PendingErasure | undefined; readonly limit?: number } = {},
+): readonly PendingErasure[] {
+  const counters = readApplied(reader);
+  const gte = erasureKey(Table.erasures, after?.number ?? 0, after ? after.erasure.id + 1 : 0);
+  const found: PendingErasure[] = [];
+  let namespace: ErasingNamespace | undefined;
+  for (const [key, value] of reader.scan({ ...tableRange(Table.erasures), gte })) {
+    const number = new ByteReader(key, 1).u32();
+    if (namespace?.number !== number) namespace = erasingNamespace(reader, number);
+    if (namespace === undefined) continue;
+    const { ns, row, isBlocked } = namespace;
+    const erasure = decodeErasure(value);
+    erasure.filter = undefined;
+    found.push({ ns, number, erasure, isBlocked, isEmpty: hasErasedNothing(erasure, row, counters) });
+    if (found.length === limit) break;
   }
-  return all;
+  return found;
+}
+
+interface ErasingNamespace extends Pick<PendingErasure, 'ns' | 'number' | 'isBlocked'> {
+  readonly row: NamespaceRow | undefined;
+}
+
+function erasingNamespace(reader: StateReader, number: number): ErasingNamespace | undefined {
+  const name = reader.get(namespaceNameKey(number));
+  if (name === undefined) return undefined;
+  const ns = decodeUtf8(name);
+  return { ns, number, row: readNamespace(reader, ns), isBlocked: hasUnscannedRows(reader, ns, number) };
 }

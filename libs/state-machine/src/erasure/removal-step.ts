@@ -37,7 +37,7 @@ import { decodeVersionEntry } from '../rows/version-index';
 import { type Erasure, PHASES } from '../rows/erasure-rows';
 import { eraseStream } from '../streams/stored-streams';
 import { matchesWholeThreads } from '../runs/filters';
-import { hasRunRules } from '../rows/rules-row';
+import { hasRunRules, readRules, Rules } from '../rows/rules-row';
 import { resultsOf } from '../runs/stored-run';
 import { ownedStream, removeOwnedStream } from './owned-streams';
 
@@ -52,6 +52,8 @@ interface Version {
 
 const SEQUENCE_BYTES = 8;
 const CALL_BYTES = 512;
+/** The value of a run's marks below command level 10. */
+const ANY_POSITION = 1;
 const RESULTS = new ObjectFilter({ prefix: RUN_IDS.result });
 const RUNS = new ObjectFilter({ prefix: RUN_IDS.run });
 const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
@@ -127,7 +129,11 @@ export class RemovalStep {
     const events: ChangeEvent[] = [];
     for (const [[key, value]] of this.scan(Table.heads)) {
       const [id, head] = [key.subarray(PREFIX_BYTES), new HeadRow(value)];
-      if (!selects(this.filter, id, head.labels) && !this.belongsToErasedRun(id, head.labels)) continue;
+      if (
+        !selects(this.filter, id, head.labels) &&
+        !this.belongsToErasedRun(id, head.labels, head.createdSeq)
+      )
+        continue;
       this.spend(head.jsonBytes);
       if (!this.matches(readVersion(state.rows, ns.number, head))) continue;
       events.push(
@@ -216,7 +222,11 @@ export class RemovalStep {
   }
 
   private eraseLater(mark: string): void {
-    if (this.markOf(mark) === 0) for (const name of [mark, this.repetition]) this.mark(name, 1);
+    // Marks stay until the next round. A later erasure must spare a new run with the same id.
+    const through = readRules(this.state.rows) >= Rules.budget ? this.erasure.id : ANY_POSITION;
+    if (this.markOf(mark) >= through) return;
+    this.mark(mark, through);
+    this.mark(this.repetition, 1);
   }
 
   /** The name of the mark that requests another pass. */
@@ -231,11 +241,12 @@ export class RemovalStep {
     this.erasure.phase = 'objects';
   }
 
-  private belongsToErasedRun(id: Uint8Array, labels: Uint8Array): boolean {
+  private belongsToErasedRun(id: Uint8Array, labels: Uint8Array, createdSeq: number): boolean {
     if (selects(this.runs, id, labels)) return true;
+    const covers = (through: number): boolean => through === ANY_POSITION || through >= createdSeq;
     const parent = RUNS.matchesId(id) ? readLabels(labels).tags['parent'] : undefined;
-    if (parent !== undefined) return this.markOf(`children of ${RUN_IDS.run}${parent}`) > 0;
-    return RESULTS.matchesId(id) && this.markOf(resultsOf(decodeUtf8(id).split('/')[2] ?? '')) > 0;
+    if (parent !== undefined) return covers(this.markOf(`children of ${RUN_IDS.run}${parent}`));
+    return RESULTS.matchesId(id) && covers(this.markOf(resultsOf(decodeUtf8(id).split('/')[2] ?? '')));
   }
 
   /** The data of a deleted stream stays until expire commands remove it, and a snapshot runs none. */
@@ -355,7 +366,7 @@ export class RemovalStep {
   private matches(change: ChangeRow): boolean {
     if (!change.isPut || change.createdSeq > this.erasure.id) return false;
     const { id, labels } = change;
-    if (this.belongsToErasedRun(id, labels)) return true;
+    if (this.belongsToErasedRun(id, labels, change.createdSeq)) return true;
     return selects(this.filter, id, labels) && this.matchesBody(change.json, change.body.start);
   }
 

@@ -7,10 +7,9 @@ import { decodeUtf8 } from '#codec';
 import { type Command, commitSeq, type Operation, ReplacedDetail } from '#contracts';
 import { applyNext, MemoryStateStore, sha256 } from '#testkit';
 import {
-  awaitsSnapshots,
-  dueErasure,
   evaluateRead,
   exportRows,
+  nextRemoval,
   readApplied,
   readChanges,
   readErasures,
@@ -71,7 +70,7 @@ function erase(
   const { number } = readNamespace(store, ns)!;
   run(store, { kind: 'erasure', ns, filter, digestsKeys: true });
   const { id } = readErasures(store, number)[0]!;
-  while (dueErasure(store, { ns, number }, Infinity, awaitsSnapshots)) {
+  while (nextRemoval(store, number)) {
     run(store, { kind: 'erasureStep', ns, id, limit: 2, limitBytes: 1e6, report: { givenUp: [] } });
     afterStep();
   }

@@ -180,7 +180,7 @@ export class SnapshotErasure {
       ns.commitSeq = commitSeq;
       ns.erasedThrough &&= Math.min(ns.erasedThrough, commitSeq) as CommitSeq;
       for (const { id } of completed) rows.delete(erasureKey(Table.erasures, ns.number, id));
-      const pending = readErasures(rows, ns.number).length;
+      const pending = readErasures(rows, ns.number).filter(({ isUncounted }) => !isUncounted).length;
       if (completed.length > 0)
         rows.put(namespacePrefix(Table.erasureReceipts, ns.number), Uint8Array.of(pending));
     });

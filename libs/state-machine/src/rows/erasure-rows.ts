@@ -1,10 +1,17 @@
-import { ByteReader, ByteWriter, decodeUtf8, encodeUtf8 } from '#codec';
-import type { ErasureFilter, ErasureStatus, LogIndex, NodeConfirmation, ReadOutcome } from '#contracts';
+import { ByteWriter, decodeUtf8, encodeUtf8 } from '#codec';
+import type {
+  ErasureFilter,
+  ErasureStatus,
+  LogIndex,
+  NodeConfirmation,
+  ReadOutcome,
+  RoundPace,
+} from '#contracts';
 import type { Counters } from './counters';
 import { readFieldIndexes } from './field-indexes';
 import { hasDraft } from './fork-rows';
 import { Table } from '../store/format';
-import { namespaceNameKey, namespacePrefix, prefixRange, tableRange } from '../store/keys';
+import { namespacePrefix, prefixRange } from '../store/keys';
 import { type NamespaceRow, readNamespace } from './namespaces';
 import { readOwnership } from './ownerships';
 import type { StateReader } from '../store/state-reader';
@@ -26,6 +33,8 @@ export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'star
   streams?: number | undefined;
   /** See `ErasureReport`. */
   isInLog?: true | undefined;
+  /** Set once it has removed its rows, and no longer counts toward the limit of its namespace. */
+  isUncounted?: true | undefined;
   objects: number;
   versions: number;
   /** No state before this commit position contains erased data. */
@@ -44,15 +53,13 @@ export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'star
 }
 
 /** The newest round in which the nodes rewrite their files of a group. One round serves all waiting erasures. */
-export interface ErasureRound {
+export interface ErasureRound extends RoundPace {
   readonly number: number;
   /** The log entry that opened it. */
   readonly index: LogIndex;
   /** The lowest {@link Erasure.since} of this round and of the next. The latter is absent while no erasure waits. */
   readonly since: number;
   readonly nextSince?: number | undefined;
-  /** The time at which the whole allowance of rounds is available again. */
-  readonly spentUntilMs: number;
   readonly nodes: readonly NodeConfirmation[];
   /** The newest round that all nodes have confirmed. */
   readonly confirmed: Pick<ErasureRound, 'number' | 'nodes'>;
@@ -108,11 +115,25 @@ export function generationOf(reader: StateReader, ns: string): number {
 export function readErasure(reader: StateReader, ns: string, id: number): ReadOutcome {
   const number = readNamespace(reader, ns)?.number;
   if (number === undefined) return { kind: 'absent' };
-  const pending = readRow<Erasure>(reader, erasureKey(Table.erasures, number, id));
+  const pending = readPendingErasure(reader, number, id);
   const erasure = pending
-    ? statusOf(reader, ns, pending)
+    ? { ...statusOf(reader, ns, pending), pace: paceOf(reader, ns, pending) }
     : readRow<ErasureStatus>(reader, erasureKey(Table.erasureReceipts, number, id));
   return erasure ? { kind: 'erasure', erasure } : { kind: 'absent' };
+}
+
+export function readPendingErasure(reader: StateReader, number: number, id: number): Erasure | undefined {
+  return readRow<Erasure>(reader, erasureKey(Table.erasures, number, id));
+}
+
+function paceOf(
+  reader: StateReader,
+  ns: string,
+  { phase, round, generation }: Erasure,
+): ErasureStatus['pace'] {
+  const { number, spentUntilMs, openedMs, costMs, tookMs, requestedMs } = readErasureRound(reader);
+  const isInRound = phase === 'files' && round <= number && generation === generationOf(reader, ns);
+  return { spentUntilMs, openedMs, costMs, tookMs, requestedMs, isInRound };
 }
 
 export function statusOf(reader: StateReader, ns: string, erasure: Erasure): ErasureStatus {
@@ -139,7 +160,21 @@ export function statusOf(reader: StateReader, ns: string, erasure: Erasure): Era
 /** Returns the erasures of a namespace that are in progress, oldest first. */
 export function readErasures(reader: StateReader, number: number): readonly Erasure[] {
   const rows = reader.scan(prefixRange(namespacePrefix(Table.erasures, number)));
-  return Array.from(rows, ([, row]) => JSON.parse(decodeUtf8(row)) as Erasure);
+  return Array.from(rows, ([, row]) => decodeErasure(row));
+}
+
+export function decodeErasure(row: Uint8Array): Erasure {
+  return JSON.parse(decodeUtf8(row)) as Erasure;
+}
+
+/** The number of a namespace's erasures without `isUncounted`. It is stored, so that a request doesn't read all filters. */
+export function countedErasures(reader: StateReader, number: number): number {
+  return reader.get(namespacePrefix(Table.erasureReceipts, number))?.[0] ?? 0;
+}
+
+/** Whether requests may still return data of an erasure. */
+export function isRemoving({ phase }: Erasure): boolean {
+  return phase !== 'marks' && phase !== 'files';
 }
 
 /** Whether an erasure has removed its rows, and some node may still have them in a named snapshot. */
@@ -166,46 +201,4 @@ export function hasErasedNothing(
 export function hasUnscannedRows(reader: StateReader, ns: string, number: number): boolean {
   // An index that is being built or dropped can still contain ids and values of deleted objects.
   return hasDraft(reader, ns) || readFieldIndexes(reader, number).some(({ state }) => state !== 'ready');
-}
-
-/** Returns the first namespace with an erasure in progress whose number is at least `from`. */
-export function nextErasingNamespace(
-  reader: StateReader,
-  from: number,
-): { readonly number: number; readonly ns: string | undefined } | undefined {
-  const range = { ...tableRange(Table.erasures), gte: namespacePrefix(Table.erasures, from), limit: 1 };
-  for (const [key] of reader.scan(range)) {
-    const number = new ByteReader(key, 1).u32();
-    const name = reader.get(namespaceNameKey(number));
-    return { number, ns: name && decodeUtf8(name) };
-  }
-  return undefined;
-}
-
-/** Time for watchers that read from the history to receive a deletion, before it is erased too. */
-const WATCHERS_MS = 1_000;
-
-/**
- * Returns the erasure of a namespace that can take a step. Live objects are deleted at once. Then erasures run one after
- * another: they share their marks, and a later one must not complete while an earlier one still removes the same data.
- */
-export function dueErasure(
-  reader: StateReader,
-  { ns, number }: { readonly ns: string; readonly number: number },
-  nowMs: number,
-  isHeld: (erasure: Erasure) => boolean = () => false,
-): Erasure | undefined {
-  const all = readErasures(reader, number);
-  const removing =
-    all.find(({ phase }) => phase === 'objects') ?? all.find((one) => one.phase !== 'files' && !isHeld(one));
-  const isWaiting = ({ phase, deletedMs }: Erasure): boolean =>
-    (phase === 'versions' && nowMs < deletedMs + WATCHERS_MS) ||
-    (phase === 'marks' && hasUnscannedRows(reader, ns, number));
-  if (removing && !isWaiting(removing)) return removing;
-  const { confirmed } = readErasureRound(reader);
-  const current = generationOf(reader, ns);
-  return all.find(
-    ({ phase, round, generation }) =>
-      phase === 'files' && (generation !== current || round <= confirmed.number),
-  );
 }

@@ -21,6 +21,8 @@ export interface Erasure extends Provenance {
   readonly waiting_for: readonly string[];
   /** Present while the erasure, or a move that it waits for, lacks disk space. */
   readonly waiting_for_disk?: readonly DiskShortage[];
+  /** Until the erasure is done: the estimated time of its receipt, RFC 3339. */
+  readonly receipt_due_at?: string;
   /** Present once the erasure is done. */
   readonly receipt?: ErasureReceipt;
 }

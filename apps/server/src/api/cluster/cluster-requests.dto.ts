@@ -14,8 +14,8 @@ export class TransferLeaderDto {
   node_id!: string;
 }
 
-/** Moves a namespace within its placement. */
-export class MoveNamespaceDto {
+/** Names a namespace. */
+export class NamespaceNameDto {
   @Field(
     (value) =>
       typeof value === 'string' && NAMESPACE_PATTERN.test(value)
@@ -24,7 +24,10 @@ export class MoveNamespaceDto {
     { example: 'agent://demo' },
   )
   ns!: string;
+}
 
+/** Moves a namespace within its placement. */
+export class MoveNamespaceDto extends NamespaceNameDto {
   @Field(wholeNumber(1, GROUP_ID_MAX), { example: 2 })
   group_id!: number;
 }

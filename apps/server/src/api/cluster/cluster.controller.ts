@@ -3,9 +3,15 @@ import { ApiTags } from '@nestjs/swagger';
 import { pathParameter } from '../../http/identifiers';
 import type { HttpRequest } from '../../pipeline';
 import { Route } from '../openapi';
-import { MoveNamespaceDto, NewNodeDto, RemovalParameters, TransferLeaderDto } from './cluster-requests.dto';
+import {
+  MoveNamespaceDto,
+  NamespaceNameDto,
+  NewNodeDto,
+  RemovalParameters,
+  TransferLeaderDto,
+} from './cluster-requests.dto';
 import { ClusterService } from './cluster.service';
-import { ClusterView, NewNodeView, RemovedNodeView, TransferView } from './cluster.view';
+import { ClusterView, NewNodeView, RemovedNodeView, ErasureRoundView, TransferView } from './cluster.view';
 
 @ApiTags('admin')
 @Controller()
@@ -58,6 +64,18 @@ export class ClusterController {
   })
   moveNamespace(request: HttpRequest<MoveNamespaceDto>): Promise<MoveNamespaceDto> {
     return this.cluster.moveNamespace(request.body);
+  }
+
+  @Route('POST /admin/cluster/start-erasure-round', {
+    capability: 'ADMIN',
+    body: NamespaceNameDto,
+    summary:
+      "Start a round for the queued erasures of a namespace's group; returns before the round completes",
+    response: ErasureRoundView,
+    errors: ['not_ready'],
+  })
+  startErasureRound(request: HttpRequest<NamespaceNameDto>): Promise<ErasureRoundView> {
+    return this.cluster.startErasureRound(request.body);
   }
 
   @Route('POST /admin/cluster/transfer-leader', {

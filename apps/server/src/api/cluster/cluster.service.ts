@@ -3,9 +3,20 @@ import { StateError, groupId } from '#contracts';
 import { shardOf, type Engine } from '#replication';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { ENGINE } from '../../replication';
-import type { MoveNamespaceDto, NewNodeDto, TransferLeaderDto } from './cluster-requests.dto';
+import type {
+  MoveNamespaceDto,
+  NamespaceNameDto,
+  NewNodeDto,
+  TransferLeaderDto,
+} from './cluster-requests.dto';
 import { clusterResponse } from './cluster-response';
-import type { ClusterView, NewNodeView, RemovedNodeView, TransferView } from './cluster.view';
+import type {
+  ClusterView,
+  NewNodeView,
+  RemovedNodeView,
+  ErasureRoundView,
+  TransferView,
+} from './cluster.view';
 
 const HOW_TO_JOIN =
   'Start the new node with these variables. Copy the variables listed in same_as_here from an existing node, and set ' +
@@ -62,6 +73,10 @@ export class ClusterService {
   async moveNamespace(move: MoveNamespaceDto): Promise<MoveNamespaceDto> {
     await this.engine.namespaces.move(move.ns, groupId(move.group_id));
     return move;
+  }
+
+  async startErasureRound({ ns }: NamespaceNameDto): Promise<ErasureRoundView> {
+    return { ns, group_id: await this.engine.startErasureRound(ns) };
   }
 
   async transferLeader({ group_id: group, node_id: node }: TransferLeaderDto): Promise<TransferView> {

@@ -356,3 +356,11 @@ export class TransferView {
   })
   node_id!: string;
 }
+
+export class ErasureRoundView {
+  @ApiProperty({ example: 'agent://demo' })
+  ns!: string;
+
+  @ApiProperty({ type: 'integer', example: 1, description: 'The group whose files the round rewrites' })
+  group_id!: number;
+}

@@ -1,6 +1,6 @@
 import { ApiProperty, ApiPropertyOptional } from '@nestjs/swagger';
 import type { ErasureStatus, NodeConfirmation } from '#contracts';
-import { formatTime } from '#state-machine';
+import { formatTime, receiptDueMs } from '#state-machine';
 import { nodeOf } from '#replication';
 import { GivenUpView, givenUpViews } from '../snapshots/snapshots-given-up.view';
 import { DiskShortageView } from './disk-shortage.view';
@@ -88,14 +88,26 @@ export class ErasureView {
   })
   waiting_for_disk?: readonly DiskShortageView[];
 
+  @ApiPropertyOptional({
+    format: 'date-time',
+    description: 'Until the erasure is done: the estimated time of its receipt',
+  })
+  receipt_due_at?: string;
+
   @ApiPropertyOptional({ type: ReceiptView, description: 'Present once the erasure is done' })
   receipt?: ReceiptView;
 }
 
-export function viewOf(ns: string, erasure: ErasureStatus, forks: readonly string[]): ErasureView {
+export function viewOf(
+  ns: string,
+  erasure: ErasureStatus,
+  forks: readonly string[],
+  roundsPerDay: number,
+): ErasureView {
   const { id, state, provenance, startedMs, completedMs, objects, versions, streams = 0 } = erasure;
   const nodes = wholeNodes(erasure.nodes);
   const waiting_for = nodes.filter(({ erasedMs }) => erasedMs === undefined).map(({ name }) => name);
+  const dueMs = receiptDueMs(erasure, roundsPerDay);
   const view = {
     id: `${id}`,
     ns,
@@ -106,6 +118,7 @@ export function viewOf(ns: string, erasure: ErasureStatus, forks: readonly strin
     versions,
     ...(streams > 0 && { streams }),
     waiting_for,
+    ...(dueMs !== undefined && { receipt_due_at: formatTime(dueMs) }),
   };
   if (completedMs === undefined) return view;
   const receipt = {

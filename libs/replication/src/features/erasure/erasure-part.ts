@@ -1,7 +1,9 @@
-import type { GivenUp } from '#contracts';
+import { EARLY_ROUND, type GivenUp, type GroupId } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import { refuseUnsupported } from '../../group/command-rules';
 import { PeerKind } from '../../protocol/peer-kinds';
+import type { SnapshotArchive } from '../snapshots/archive';
 import type { BackupPort } from '../snapshots/backup-port';
 import type { SnapshotEvents, SnapshotsPart } from '../snapshots/snapshots-part';
 import { DataEraser } from './data-eraser';
@@ -12,10 +14,17 @@ import { SnapshotErasures } from './snapshot-erasures';
 export interface ErasureSettings {
   readonly erasureRoundsPerDay: number;
   readonly erasureReaderWaitMs: number;
+  readonly snapshots: Pick<SnapshotArchive, 'records'>;
   readonly backups?: BackupPort | undefined;
   readonly derived?: DerivedData | undefined;
   readonly observer: Pick<SnapshotEvents, 'restorePointsChanged'>;
 }
+
+export interface ErasurePart extends NodePart {
+  readonly startRound: (ns: string) => Promise<GroupId>;
+}
+
+const START_TIMEOUT_MS = 5_000;
 
 /** The body of a status request for an erasure: the receiver deletes torn log records that it keeps for inspection. */
 const FOR_ERASURE = Uint8Array.of(1);
@@ -31,9 +40,16 @@ const GIVEN_UP: Readonly<Record<GivenUp['kind'], string>> = {
 /** Erases deleted objects and moved namespaces from the files of this node, and leads the erasures of its groups. */
 export function erasurePart(
   context: NodeContext,
-  { erasureRoundsPerDay, erasureReaderWaitMs, backups, derived, observer }: ErasureSettings,
+  {
+    erasureRoundsPerDay,
+    erasureReaderWaitMs,
+    backups,
+    derived,
+    observer,
+    snapshots: archive,
+  }: ErasureSettings,
   { stored, operations }: SnapshotsPart,
-): NodePart {
+): ErasurePart {
   const { host, log, admin } = context;
   const eraser = new DataEraser({
     ...context,
@@ -50,10 +66,14 @@ export function erasurePart(
     roundsPerDay: erasureRoundsPerDay,
     gather: () => admin.gather(FOR_ERASURE),
     snapshots,
+    countSnapshots: (group) =>
+      archive.records().filter(({ parts }) => parts.some((part) => part.group === group)).length,
     takeSnapshot: () => operations.take('base'),
   });
   const leftovers = new DerivedLeftovers(derived);
   return {
+    startRound: (ns) => startRound(context, ns),
+    stage: (replica) => erasures.stage(replica),
     requests: {
       [PeerKind.rewriteSnapshots]: (from, body) => snapshots.answerRewrite(from, body),
       [PeerKind.erasureFilter]: (from, body) => snapshots.answerFilter(from, body),
@@ -84,4 +104,16 @@ export function erasurePart(
     },
     replicaStatus: (replica) => eraser.erasedOf(replica),
   };
+}
+
+async function startRound(
+  { writer, routing, directory, forwarding }: NodeContext,
+  ns: string,
+): Promise<GroupId> {
+  await writer.refreshed();
+  const command = { kind: 'erasureRound', round: EARLY_ROUND, costMs: 0, nodes: [] } as const;
+  refuseUnsupported(command, directory.commandLevel);
+  const group = routing.groupOf(ns);
+  await forwarding.submit(group, command, START_TIMEOUT_MS);
+  return group;
 }

@@ -1,61 +1,54 @@
-import {
-  type Command,
-  type ErasureReport,
-  type GivenUp,
-  type GroupId,
-  logIndex,
-  type NodeConfirmation,
-  StateError,
-} from '#contracts';
+import type { ErasureReport, GroupId, NodeConfirmation } from '#contracts';
 import {
   awaitsSnapshots,
-  dueErasure,
-  type Erasure,
   type ErasureRound,
-  hasErasedNothing,
+  hasClosingStep,
+  isRemoving,
   isRoundOpen,
-  nextErasingNamespace,
+  nextRoundMs,
   type PendingErasure,
   pendingErasures,
-  readApplied,
   readErasureRound,
-  readNamespace,
+  readRules,
+  roundCostMs,
+  Rules,
 } from '#state-machine';
-import type { Directory } from '../../cluster/directory';
-import { earlierGroups, joinGivenUp } from '../../cluster/earlier-groups';
+import { joinGivenUp } from '../../cluster/earlier-groups';
 import { expectedMembers } from '../../cluster/expected-members';
-import type { MetaWriter } from '../../cluster/meta-writer';
-import { isMoved } from '../../errors';
-import type { Driver } from '../../group/driver';
-import type { Replica } from '../../group/replica';
-import { pauseAfter } from '../../group/step-pace';
+import { moved } from '../../errors';
 import type { NodeTime } from '../../group/log-time';
-import type { Clock } from '../../ports';
+import type { Stage } from '../../group/proposals';
+import type { Replica } from '../../group/replica';
 import { REWRITING_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
+import { ClosingSteps, type ClosingStepsOptions, isSettled } from './closing-steps';
+import type { RewriteRequest, RewriteResponse } from './erasure-messages';
+import { ErasureSteps, type ErasureStepsOptions, inBatches } from './erasure-steps';
+import { RowRemovals } from './row-removals';
 import type { SnapshotErasures } from './snapshot-erasures';
 
-export interface ErasuresOptions {
-  readonly driver: Driver;
-  readonly directory: Directory;
-  readonly clock: Clock;
+export interface ErasuresOptions extends ErasureStepsOptions, ClosingStepsOptions {
   readonly time: NodeTime;
-  /** Rounds that a group may use at once. It regains this many in a day. */
+  /** Rounds that a group may use at once. */
   readonly roundsPerDay: number;
-  readonly writer: Pick<MetaWriter, 'refreshed' | 'writeNamespace'>;
-  /** Returns the status of all nodes that respond. */
-  readonly gather: () => Promise<readonly NodeStatus[]>;
   readonly snapshots: Pick<SnapshotErasures, 'request'>;
+  /** Returns the number of this node's snapshots that contain a group. */
+  readonly countSnapshots: (group: GroupId) => number;
   readonly takeSnapshot: () => Promise<unknown>;
-  readonly onWarning: (what: string, error: Error) => void;
 }
 
-const DAY_MS = 86_400_000;
-const STEP = { limit: 256, limitBytes: 1_048_576 } as const;
-const STEP_TIMEOUT_MS = 10_000;
-/** A run ends after this many namespaces in a row had no work; the next run continues behind them. */
-const IDLE_NAMESPACES = 16;
+/** The erasures of a group that have removed their rows, and those among them that can take a step. */
+interface Queue {
+  readonly waiting: readonly PendingErasure[];
+  readonly closing: readonly PendingErasure[];
+}
+
 const SNAPSHOT_PAUSE_MS = 3_000;
+const QUEUE_PAGE = 256;
+/** A long queue is read less often, so that waiting erasures take about a hundredth of the leader's time. */
+const PAUSE_PER_ERASURE_MS = 2;
+/** One request names all erasures of a round, and must fit into a frame. */
+const ERASURES_PER_ROUND = 20_000;
 
 /**
  * Carries out the erasures of the groups that this node leads:
@@ -69,205 +62,193 @@ const SNAPSHOT_PAUSE_MS = 3_000;
  * All progress is in the group's state, so a new leader continues from there.
  */
 export class Erasures {
-  private readonly removing = new Set<Replica>();
-  private readonly confirming = new Set<Replica>();
-  private readonly nextNamespace = new WeakMap<Replica, number>();
+  private readonly steps: ErasureSteps;
+  private readonly removals: RowRemovals;
+  private readonly closing: ClosingSteps;
+  private readonly busy = new Set<Replica>();
+  /** The queue is not read before this time, unless the situation of its rounds changes. */
+  private readonly pauses = new WeakMap<Replica, { readonly situation: string; readonly untilMs: number }>();
+  /** The situation in which this node has chosen the erasures of the next round. */
+  private readonly chosenIn = new WeakMap<Replica, string>();
   private readonly snapshots = new WeakMap<Replica, { readonly count: number; readonly nextMs: number }>();
-  private isStopped = false;
 
-  constructor(private readonly options: ErasuresOptions) {}
+  constructor(private readonly options: ErasuresOptions) {
+    this.steps = new ErasureSteps(options);
+    this.removals = new RowRemovals(this.steps);
+    this.closing = new ClosingSteps(options, this.steps);
+  }
+
+  stage(replica: Replica): Stage {
+    return this.removals.stage(replica);
+  }
 
   /** Starts the due work; called periodically. */
   tick(): void {
     for (const replica of this.options.driver.all()) {
-      this.start(this.removing, replica, () => this.advanceErasures(replica));
-      this.start(this.confirming, replica, () => this.advanceRound(replica));
+      this.removals.resume(replica);
+      this.steps.start(this.busy, replica, () => this.advance(replica));
     }
   }
 
   stop(): void {
-    this.isStopped = true;
+    this.steps.stop();
   }
 
-  private start(busy: Set<Replica>, replica: Replica, work: () => Promise<void>): void {
-    if (busy.has(replica) || !this.leads(replica)) return;
-    busy.add(replica);
-    void work()
-      .catch((error: unknown) => {
-        if (!(error instanceof StateError) && this.leads(replica))
-          this.options.onWarning('an erasure failed; retrying', error as Error);
-      })
-      .finally(() => busy.delete(replica));
+  private async advance(replica: Replica): Promise<void> {
+    const round = readErasureRound(replica.store);
+    const isDue = nextRoundMs(round, this.options.roundsPerDay) <= replica.time.nowMs();
+    const situation = [replica.term, round.confirmed.number, round.requestedMs, isDue].join();
+    const waiting = await this.advanceQueue(replica, situation);
+    if (isRoundOpen(round)) return this.confirmRound(replica, round);
+    this.snapshots.delete(replica);
+    if (waiting === undefined || (await this.advanceSnapshots(replica, waiting, { isDue, situation })))
+      return;
+    if (isDue && this.steps.leads(replica) && readErasureRound(replica.store).nextSince !== undefined)
+      await this.proposeRound(replica, round, expectedMembers(this.options.directory.nodes));
   }
 
-  private async advanceErasures(replica: Replica): Promise<void> {
-    const idle = new Set<number>();
-    while (idle.size < IDLE_NAMESPACES && this.leads(replica)) {
-      const from = this.nextNamespace.get(replica) ?? 0;
-      const next = nextErasingNamespace(replica.store, from);
-      if (next ? idle.has(next.number) : from === 0) return;
-      this.nextNamespace.set(replica, next ? next.number + 1 : 0);
-      if (!next) continue;
-      if (next.ns !== undefined && (await this.takeStep(replica, next.ns, next.number))) idle.clear();
-      else idle.add(next.number);
-    }
-  }
-
-  /** Returns whether the namespace had work. */
-  private async takeStep(replica: Replica, ns: string, number: number): Promise<boolean> {
+  /** Takes the closing steps. Returns the erasures that still wait, or `undefined` during a pause. */
+  private async advanceQueue(replica: Replica, situation: string): Promise<Queue['waiting'] | undefined> {
     const { clock } = this.options;
-    const startMs = clock.monotonicMs();
-    const due = dueErasure(replica.store, { ns, number }, replica.time.nowMs(), awaitsSnapshots);
-    if (!due || (due.phase === 'files' && !(await this.clearOtherGroups(replica, ns, due)))) return false;
-    const givenUp = due.phase === 'files' ? await this.lossesOf(replica, ns, due) : [];
-    if (!(await this.proposeStep(replica, ns, due, { givenUp }))) return false;
-    // Any client can start an erasure, so it also leaves time for reads and for other groups.
-    const pauseMs = pauseAfter({ tookMs: clock.monotonicMs() - startMs, others: 1 });
-    await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
-    return true;
-  }
-
-  /** Has the earlier groups of a namespace rewrite their files. Returns whether none has bytes of it any more. */
-  private async clearOtherGroups({ group, store }: Replica, ns: string, erasure: Erasure): Promise<boolean> {
-    const { writer, directory } = this.options;
-    const isEmpty = hasErasedNothing(erasure, readNamespace(store, ns), readApplied(store));
-    await writer.refreshed();
-    const document = directory.namespaces.get(ns);
-    if (document === undefined) return true;
-    if (!this.isSettled(group, ns)) return false;
-    const earlier = earlierGroups(document, directory);
-    if (earlier.length === 0 || document.cleared === document.generation || isEmpty) return true;
-    const scope = {
-      index: logIndex(0),
-      keepsBackups: true,
-      ...(erasure.snapshots && { keepsObjects: true as const }),
-    } as const;
-    await writer.writeNamespace({
-      ...document,
-      cleared: document.generation,
-      scrubbing: earlier.map((one) => ({ group: one, ...scope })),
+    const pause = this.pauses.get(replica);
+    if (pause?.situation === situation && clock.monotonicMs() < pause.untilMs) return undefined;
+    const { waiting, closing } = await this.readQueue(replica);
+    this.pauses.set(replica, {
+      situation,
+      untilMs: clock.monotonicMs() + waiting.length * PAUSE_PER_ERASURE_MS,
     });
-    return false;
+    if (closing.length === 0) return waiting;
+    await this.closing.take(replica, closing);
+    return (await this.readQueue(replica)).waiting;
   }
 
-  private isSettled(group: GroupId, ns: string): boolean {
-    const document = this.options.directory.namespaces.get(ns);
-    if (document === undefined) return true;
-    return (
-      document.group === group &&
-      document.movingTo === undefined &&
-      document.erasing.length + document.scrubbing.length === 0
-    );
-  }
-
-  /** Collects the restore points that an erasure has cost in its own group and in earlier ones, for its receipt. */
-  private async lossesOf({ group }: Replica, ns: string, erasure: Erasure): Promise<readonly GivenUp[]> {
-    const { gather, directory } = this.options;
-    const rounds = (await gather()).flatMap((status) => status.rounds ?? []);
-    return joinGivenUp([
-      ...(erasure.givenUp ?? []),
-      ...(directory.namespaces.get(ns)?.givenUp ?? []).filter(({ toMs }) => toMs >= erasure.startedMs),
-      ...rounds.flatMap((one) => (one.group === group && one.round === erasure.round ? one.givenUp : [])),
-    ]);
+  /** Also finds the removals that another leader or another group has begun. */
+  private async readQueue(replica: Replica): Promise<Queue> {
+    const waiting: PendingErasure[] = [];
+    const closing: PendingErasure[] = [];
+    const removing = new Set<string>();
+    for (let after: PendingErasure | undefined; this.steps.leads(replica);) {
+      const page = pendingErasures(replica.store, { after, limit: QUEUE_PAGE });
+      for (const pending of page) {
+        if (isRemoving(pending.erasure)) {
+          removing.add(pending.ns);
+          this.removals.add(replica, pending.ns);
+        }
+        // It must not complete while an earlier erasure still removes the same data.
+        if (removing.has(pending.ns)) continue;
+        waiting.push(pending);
+        if (hasClosingStep(replica.store, pending)) closing.push(pending);
+      }
+      if (page.length < QUEUE_PAGE) return { waiting, closing };
+      after = page.at(-1);
+      await new Promise<void>((resolve) => this.options.clock.soon(resolve));
+    }
+    throw moved();
   }
 
   /**
-   * Has all nodes rewrite their snapshots for the erasures of the next round. With `mayBegin`, all that wait for it
+   * Has all nodes rewrite their snapshots for the erasures of the next round. Once that is due, all that wait for it
    * begin together. Returns whether the round must wait for them.
    */
-  private async advanceSnapshots(replica: Replica, mayBegin: boolean): Promise<boolean> {
+  private async advanceSnapshots(
+    replica: Replica,
+    waiting: readonly PendingErasure[],
+    { isDue, situation }: { readonly isDue: boolean; readonly situation: string },
+  ): Promise<boolean> {
     const { directory, writer } = this.options;
-    if (!nextErasingNamespace(replica.store, 0) || directory.commandLevel < REWRITING_LEVEL) return false;
+    if (waiting.length === 0 || directory.commandLevel < REWRITING_LEVEL) return false;
     await writer.refreshed();
-    if (!this.leads(replica)) return true;
-    const all = pendingErasures(replica.store).filter(
-      ({ ns }) => this.isSettled(replica.group, ns) && replica.proposals.accepts(ns),
+    if (!this.steps.leads(replica)) return true;
+    const all = waiting.filter(
+      ({ ns }) => isSettled(directory, replica.group, ns) && replica.proposals.accepts(ns),
     );
     const begun = all.filter(
       ({ erasure, isBlocked }) => erasure.phase === 'marks' && erasure.snapshots && !isBlocked,
     );
     const { number } = readErasureRound(replica.store);
-    const isNextTaken = begun.length > 0 || all.some(({ erasure }) => erasure.round > number);
-    const due = (mayBegin && !isNextTaken ? all : begun).filter(
-      ({ erasure, isBlocked }) => awaitsSnapshots(erasure) && !isBlocked,
-    );
+    const hasErasures = begun.length > 0 || all.some(({ erasure }) => erasure.round > number);
+    // A steady flow of new erasures must not delay the round indefinitely.
+    const admitsMore = isDue && !(hasErasures && this.chosenIn.get(replica) === situation);
+    const due = (admitsMore ? all : begun)
+      .filter(({ erasure, isBlocked }) => awaitsSnapshots(erasure) && !isBlocked)
+      .sort((left, right) => left.erasure.id - right.erasure.id)
+      .slice(0, ERASURES_PER_ROUND);
     if (due.length > 0) await this.rewriteSnapshots(replica, due);
+    this.chosenIn.set(replica, situation);
     return begun.length + due.length > 0;
   }
 
   private async rewriteSnapshots(replica: Replica, due: readonly PendingErasure[]): Promise<void> {
-    const { directory, snapshots, time } = this.options;
-    const { group, applied: index } = replica;
-    const namespaces = [...new Set(due.map(({ ns }) => ns))].map((ns) => {
-      const own = due.filter((one) => one.ns === ns);
-      const visited = directory.namespaces.get(ns)?.visited ?? [];
-      const [ids, groups] = [own.map(({ erasure }) => erasure.id), [group, ...visited]];
-      return own.every(({ isEmpty }) => isEmpty)
-        ? { ns, ids, groups: [], logs: groups }
-        : { ns, ids, groups };
-    });
+    const { directory, snapshots } = this.options;
+    const request = this.rewriteRequest(replica, due);
     const nodes = expectedMembers(directory.nodes);
-    const results = await Promise.all(
-      nodes.map(({ member }) => snapshots.request(member, { group, index, namespaces })),
-    );
-    for (const { ns, erasure, isEmpty } of due) {
-      // The nodes begin again, and then also rewrite their snapshots. Older releases can't apply this report.
-      if (isEmpty && erasure.streams !== undefined && results.some((one) => one?.inLog?.includes(ns))) {
-        await this.proposeStep(replica, ns, erasure, { snapshots: nodes, givenUp: [], isInLog: true });
-        continue;
-      }
-      const confirmed = nodes.map((node, at) => {
-        const earlierMs = erasure.snapshots?.find(({ member }) => member === node.member)?.erasedMs;
-        return results[at] === undefined ? node : { ...node, erasedMs: earlierMs ?? time.nowMs() };
-      });
-      const givenUp = joinGivenUp([
-        ...(erasure.givenUp ?? []),
-        ...results.flatMap((one) => one?.givenUp ?? []),
-      ]);
-      // A new cluster has no documents of its nodes yet.
-      if (nodes.length > 0 && JSON.stringify(confirmed) !== JSON.stringify(erasure.snapshots))
-        await this.proposeStep(replica, ns, erasure, { snapshots: confirmed, givenUp });
-    }
+    const results = await Promise.all(nodes.map(({ member }) => snapshots.request(member, request)));
+    await inBatches(due, async (pending) => {
+      const report = this.reportOf(pending, nodes, results);
+      if (report) await this.steps.take(replica, pending.ns, pending.erasure.id, report);
+    });
   }
 
-  /** Returns false if the namespace is being moved away. */
-  private async proposeStep(
+  private rewriteRequest({ group, applied }: Replica, due: readonly PendingErasure[]): RewriteRequest {
+    const idsOf = new Map(due.map(({ ns }): [string, number[]] => [ns, []]));
+    for (const { ns, erasure } of due) idsOf.get(ns)?.push(erasure.id);
+    const withMatches = new Set(due.filter(({ isEmpty }) => !isEmpty).map(({ ns }) => ns));
+    const namespaces = Array.from(idsOf, ([ns, ids]) => {
+      const groups = [group, ...(this.options.directory.namespaces.get(ns)?.visited ?? [])];
+      return withMatches.has(ns) ? { ns, ids, groups } : { ns, ids, groups: [], logs: groups };
+    });
+    return { group, index: applied, namespaces };
+  }
+
+  /** Returns `undefined` if the erasure has recorded these results. */
+  private reportOf(
+    { ns, erasure, isEmpty }: PendingErasure,
+    nodes: readonly NodeConfirmation[],
+    results: readonly (RewriteResponse | undefined)[],
+  ): ErasureReport | undefined {
+    // The nodes begin again, and then also rewrite their snapshots. Older releases can't apply this report.
+    if (isEmpty && erasure.streams !== undefined && results.some((result) => result?.inLog?.includes(ns)))
+      return { snapshots: nodes, givenUp: [], isInLog: true };
+    const snapshots = nodes.map((node, at) => {
+      const earlierMs = erasure.snapshots?.find(({ member }) => member === node.member)?.erasedMs;
+      return results[at] === undefined ? node : { ...node, erasedMs: earlierMs ?? this.options.time.nowMs() };
+    });
+    // A new cluster has no documents of its nodes yet.
+    if (nodes.length === 0 || JSON.stringify(snapshots) === JSON.stringify(erasure.snapshots))
+      return undefined;
+    const givenUp = [...(erasure.givenUp ?? []), ...results.flatMap((result) => result?.givenUp ?? [])];
+    return { snapshots, givenUp: joinGivenUp(givenUp) };
+  }
+
+  private async proposeRound(
     replica: Replica,
-    ns: string,
-    { id }: Erasure,
-    report: ErasureReport,
-  ): Promise<boolean> {
-    const reported = this.options.directory.commandLevel >= REWRITING_LEVEL ? { report } : {};
-    try {
-      await this.propose(replica, { kind: 'erasureStep', ns, id, ...STEP, ...reported });
-      return true;
-    } catch (error) {
-      if (isMoved(error)) return false;
-      throw error;
-    }
+    round: ErasureRound,
+    nodes: readonly NodeConfirmation[],
+  ): Promise<void> {
+    if (!this.steps.leads(replica)) return;
+    const costMs = roundCostMs(this.rewrittenBytes(replica), this.options.roundsPerDay);
+    await this.steps.propose(replica, {
+      kind: 'erasureRound',
+      round: round.confirmed.number + 1,
+      costMs,
+      nodes,
+    });
   }
 
-  private async advanceRound(replica: Replica): Promise<void> {
-    const { roundsPerDay, writer, gather, directory } = this.options;
-    const round = readErasureRound(replica.store);
-    // Erasures that were accepted before an operator disabled them still complete.
-    const costMs = Math.floor(DAY_MS / Math.max(1, roundsPerDay));
-    const command = { kind: 'erasureRound', round: round.confirmed.number + 1, costMs } as const;
-    if (!isRoundOpen(round)) {
-      this.snapshots.delete(replica);
-      const isAllowed = round.spentUntilMs + costMs <= replica.time.nowMs() + DAY_MS;
-      if (await this.advanceSnapshots(replica, isAllowed)) return;
-      if (round.nextSince !== undefined && isAllowed)
-        await this.propose(replica, { ...command, nodes: expectedMembers(directory.nodes) });
-      return;
-    }
+  /** A round copies the tables of the state and of each snapshot. Under earlier rules, all rounds must cost the same. */
+  private rewrittenBytes({ store, group }: Replica): number {
+    if (readRules(store) < Rules.budget) return 0;
+    return (store.bytes() - (store.sharedBytes?.() ?? 0)) * (1 + this.options.countSnapshots(group));
+  }
+
+  private async confirmRound(replica: Replica, round: ErasureRound): Promise<void> {
+    const { writer, gather } = this.options;
     await writer.refreshed();
     const statuses = await gather();
     const nodes = this.confirmations(replica, round, statuses);
     // A new cluster has no documents of its nodes yet.
     if (nodes.length === 0) return;
-    if (JSON.stringify(nodes) !== JSON.stringify(round.nodes))
-      await this.propose(replica, { ...command, nodes });
+    if (JSON.stringify(nodes) !== JSON.stringify(round.nodes)) await this.proposeRound(replica, round, nodes);
     if (statuses.some(({ awaitsSnapshot, space }) => awaitsSnapshot === true && space === 'ok'))
       await this.replaceSnapshots(replica);
   }
@@ -292,7 +273,7 @@ export class Erasures {
   private async replaceSnapshots(replica: Replica): Promise<void> {
     const { clock, takeSnapshot } = this.options;
     const { count = 0, nextMs = 0 } = this.snapshots.get(replica) ?? {};
-    if (clock.monotonicMs() < nextMs || !this.leads(replica)) return;
+    if (clock.monotonicMs() < nextMs || !this.steps.leads(replica)) return;
     try {
       await takeSnapshot();
     } finally {
@@ -301,15 +282,5 @@ export class Erasures {
         nextMs: clock.monotonicMs() + SNAPSHOT_PAUSE_MS * 2 ** count,
       });
     }
-  }
-
-  private async propose(replica: Replica, command: Command): Promise<void> {
-    const { clock } = this.options;
-    if (this.leads(replica))
-      await replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + STEP_TIMEOUT_MS });
-  }
-
-  private leads(replica: Replica): boolean {
-    return !this.isStopped && this.options.driver.get(replica.group) === replica && replica.isReadyLeader;
   }
 }

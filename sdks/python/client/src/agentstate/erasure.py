@@ -61,5 +61,7 @@ class Erasure(_Change):
     """While ``rewriting``: the nodes that have not confirmed yet."""
     waiting_for_disk: list[DiskShortage] = []
     """The disks for which the erasure, or a move that it waits for, lacks space."""
+    receipt_due_at: str | None = None
+    """Until the erasure is done: the estimated time of its receipt."""
     receipt: ErasureReceipt | None = None
     """Present once the erasure is done."""
