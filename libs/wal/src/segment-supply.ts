@@ -1,10 +1,15 @@
 import type { Activity } from './activity';
-import type { Disk, DiskFile } from './disk';
+import type { Disk, DiskDone, DiskFile } from './disk';
 import { isDiskFull } from './errors';
 import { PREPARED_NAME, type Segment } from './segment';
 
 /** Zeros are written and synced in pieces, so that a sync of the log never queues behind a whole segment. */
-const ZEROS = new Uint8Array(1024 * 1024);
+const PIECE_BYTES = 1024 * 1024;
+/**
+ * A piece consists of writes of this size. Linux caches a file in units as large as its first writes, and each later
+ * append marks a whole unit as dirty.
+ */
+const ZEROS = new Uint8Array(128 * 1024);
 
 export interface SegmentSupplyOptions {
   readonly disk: Disk;
@@ -88,10 +93,9 @@ export class SegmentSupply {
   }
 
   private fill(file: DiskFile, position: number, end: number, done: (error: Error | null) => void): void {
-    const zeros = ZEROS.subarray(0, end - position);
-    file.write([zeros], position, (writeError) => {
+    const next = Math.min(end, position + PIECE_BYTES);
+    writeZeros(file, position, next, (writeError) => {
       if (writeError !== null) return done(writeError);
-      const next = position + zeros.byteLength;
       if (next === end) this.options.disk.syncFolder(this.options.folder, done);
       else if (this.stopped) done(null);
       else this.fill(file, next, end, done);
@@ -129,5 +133,18 @@ export class SegmentSupply {
       this.options.onFatal(error);
     }
     this.options.activity.end();
+  }
+}
+
+/** Starts all writes at once: on a busy event loop, one for each turn would not keep up with the log. */
+function writeZeros(file: DiskFile, from: number, to: number, done: DiskDone): void {
+  let pending = Math.ceil((to - from) / ZEROS.length);
+  let failure: Error | null = null;
+  for (let position = from; position < to; position += ZEROS.length) {
+    file.write([ZEROS.subarray(0, to - position)], position, (error) => {
+      // A full disk must not hide a fatal error.
+      if (error !== null && (failure === null || isDiskFull(failure))) failure = error;
+      if (--pending === 0) done(failure);
+    });
   }
 }
