@@ -20,11 +20,14 @@ export interface FileBudget {
 const LEAST_RESERVE = 128;
 /** RocksDB's lock, manifest, logs and folders. */
 const FILES_PER_GROUP = 8;
+/** RocksDB's cache of open files has this many parts, and each keeps one file, whatever `maxOpenFiles` says. */
+const LEAST_TABLE_FILES = 64;
 const LEAST_CONNECTIONS = 32;
 
 /** Keeps half of a low limit from clients, and a quarter of a high one: the storage fails if it can't open a file. */
 export function fileBudget(openFiles: number, groups: number, logSegments: number): FileBudget {
   const reserve = Math.max(LEAST_RESERVE, Math.min(openFiles / 2, 2_048), openFiles / 4);
+  const tableFiles = Math.floor(reserve / 3);
   const connections = Math.floor(
     openFiles - reserve - FILES_PER_GROUP * groups - Math.min(logSegments, openFiles / 8),
   );
@@ -33,8 +36,10 @@ export function fileBudget(openFiles: number, groups: number, logSegments: numbe
       `the limit of ${openFiles} open files leaves too few for connections. Raise it, for example with: ulimit -n 65536`,
     );
   }
+  // Only states of several GiB have that many files, so they take at most a quarter, and never prevent a start.
+  const furtherTables = Math.min(Math.max(0, LEAST_TABLE_FILES * groups - tableFiles), connections / 4);
   const adminConnections = Math.ceil(connections / 16);
-  const apiConnections = connections - adminConnections;
+  const apiConnections = Math.floor(connections - adminConnections - furtherTables);
   return {
     openFiles,
     apiConnections,
@@ -42,7 +47,7 @@ export function fileBudget(openFiles: number, groups: number, logSegments: numbe
     watchers: Math.floor((apiConnections * 3) / 4),
     channels: Math.floor(apiConnections / 8),
     pendingSockets: Math.floor(reserve / 8),
-    tableFiles: Math.floor(reserve / 3),
+    tableFiles,
   };
 }
 
