@@ -20,6 +20,7 @@ import { sdkBench } from './sdk/sdk-bench';
 import { searchBench } from './search/search-bench';
 import { snapshotBench } from './snapshots';
 import { stallsBench } from './stalls/stalls-bench';
+import { storageBench } from './storage/storage-bench';
 import { streamsBench } from './streams/streams-bench';
 import { distanceBench } from './watch/distance-bench';
 import { watchBench } from './watch/watch-bench';
@@ -34,6 +35,8 @@ interface Settings {
   readonly rows: readonly string[] | undefined;
   readonly baseline: string | undefined;
   readonly connections: number;
+  readonly divisor: number;
+  readonly days: number;
   readonly print: (line: string) => void;
 }
 
@@ -132,6 +135,11 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     about: 'snapshots of many objects, idle and under load, and their restores',
     run: ({ objects = MANY_OBJECTS, print }) => snapshotBench({ objects, print }),
   },
+  storage: {
+    about: 'a shortened month of overwrites and erasures on volumes of 10 GiB; needs root',
+    seconds: 20,
+    run: storageBench,
+  },
   streams: {
     about: 'appends to streams, and 1000 streams with tokens, compared with the reference server and Redis',
     run: streamsBench,
@@ -167,6 +175,12 @@ Options of failures:
 Options of runs:
   --rows A,B        only these of dbos, waits
 
+Options of storage:
+  --rows A,B        only these of three (nodes, with 3 GB), one (with 2 GB)
+  --divisor N       divides the sizes of the data and the volumes (default 1)
+  --days N          number of days (default 30)
+  --seconds N       least length of a day (default 20)
+
 Options of stalls:
   --rows A,B        only these of tags, objects, large, json, operands, streams, calls
   --baseline PATH   measures bin/agentstate of another build instead
@@ -185,6 +199,8 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
         baseline: { type: 'string' },
         connections: { type: 'string', default: `${CONNECTIONS}` },
         objects: { type: 'string' },
+        divisor: { type: 'string', default: '1' },
+        days: { type: 'string', default: '30' },
         full: { type: 'boolean', default: false },
       },
     });
@@ -194,8 +210,10 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
     const [rounds, connections] = [Number(values.rounds), Number(values.connections)];
     const seconds = Number(values.seconds ?? bench.seconds ?? 5);
     const objects = values.objects === undefined ? undefined : Number(values.objects);
+    const divisor = Number(values.divisor);
+    const days = Number(values.days);
     const isWhole = (value: number): boolean => Number.isSafeInteger(value) && value > 0;
-    if (![rounds, seconds, connections, objects ?? 1].every(isWhole)) return undefined;
+    if (![rounds, seconds, connections, divisor, days, objects ?? 1].every(isWhole)) return undefined;
     const print = (line: string): void => {
       process.stdout.write(`${line}\n`);
     };
@@ -207,7 +225,7 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
         print(`Use Node ${recommended}, as the image does, to compare with bench/README.md.`);
       const { full, baseline } = values;
       const rows = values.rows?.split(',');
-      await bench.run({ rounds, seconds, objects, full, rows, baseline, connections, print });
+      await bench.run({ rounds, seconds, objects, full, rows, baseline, connections, divisor, days, print });
     };
   } catch {
     return undefined;

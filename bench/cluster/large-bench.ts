@@ -4,16 +4,15 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from '#client';
 import { Scratch } from '../../tools/launcher/scratch';
-import { until } from '../../tools/launcher/until';
 import { cpuMsOf, diskMib, residentMib } from '../../tools/launcher/usage';
 import { runCommand, takeSnapshot } from '../snapshots';
 import { CONNECTIONS, NAMESPACE } from '../workload';
 import { agentstateNodes } from './agentstate-nodes';
+import { replicated } from './replicated';
 import { type ThreeNodes, urlsOf } from './three-nodes';
 
 const TEXT_BYTES = 10_000;
 const WRITE_EVERY_MS = 20;
-const DEADLINE_MS = 3_600_000;
 /** The default number of groups, and the limits of a container with 1 GiB. */
 const ENVIRONMENT = {
   RAFT_GROUPS: undefined,
@@ -28,10 +27,7 @@ export async function largeBench(objects: number, print: Print): Promise<void> {
   const scratch = new Scratch();
   try {
     const folder = await scratch.folder();
-    // The settings that docs/how-to/backup-and-restore.md gives for a large state.
-    const logBytes = Math.max(2 ** 30, objects * TEXT_BYTES);
-    const snapshots = { WAL_RETENTION_BYTES: `${logBytes}`, SNAPSHOT_KEEP: '2' };
-    const cluster = await agentstateNodes(folder, { ...ENVIRONMENT, ...snapshots });
+    const cluster = await agentstateNodes(folder, ENVIRONMENT);
     scratch.keep({ stop: () => cluster.kill() });
     const dataDir = (at: number): string => path.join(folder, `node-${at + 1}`);
     const step = async (name: string, work: () => Promise<string>): Promise<void> => {
@@ -110,26 +106,4 @@ async function underWrites(cluster: ThreeNodes, work: () => Promise<unknown>): P
   };
   await Promise.all([write(), work().finally(() => (isDone = true))]);
   return `longest put ${longestMs.toFixed()} ms`;
-}
-
-interface Group {
-  readonly commit_index: number;
-  readonly members: readonly { readonly role: string; readonly match_index: number | null }[];
-}
-
-const isComplete = ({ commit_index: commit, members }: Group): boolean =>
-  members.length === 3 &&
-  members.every(
-    ({ role, match_index: match }) => role !== 'learner' && match !== null && match > commit - 10,
-  );
-
-/** Waits until every group has three voters that are current. */
-function replicated(cluster: ThreeNodes): Promise<unknown> {
-  const isReplicated = async (): Promise<boolean> => {
-    await delay(500);
-    const response = await fetch(`${urlsOf(cluster)[0]}/admin/cluster`);
-    const { groups } = (await response.json()) as { readonly groups: readonly Group[] };
-    return response.ok && groups.every(isComplete);
-  };
-  return until('three replicas of each group', isReplicated, DEADLINE_MS);
 }
