@@ -32,7 +32,7 @@ export function usableParts({ snapshots, clusterId }: NodeManifest, group: Group
     .filter((record) => record.clusterId === clusterId)
     .flatMap((record) => record.parts.map((part) => ({ record, part })))
     .filter(({ part }) => part.group === group && part.asOfMs === undefined)
-    .filter(({ part }) => part.revision === undefined && !part.isOutvoted);
+    .filter(({ part }) => part.revision === undefined && !part.isOutvoted && !part.isCorrupt);
 }
 
 /**
@@ -64,7 +64,9 @@ export class BaseUpload {
       this.unfinished = undefined;
       return true;
     } catch (error) {
-      if ((await this.partOf(snapshotId)) === undefined) return false;
+      const current = await this.partOf(snapshotId);
+      const isCopied = current?.checkpoint?.generation !== local.part.checkpoint?.generation;
+      if (current === undefined || isCopied) return false;
       throw error;
     } finally {
       this.held = undefined;

@@ -42,7 +42,7 @@ export interface ReplayOptions {
 const SLICE_ENTRIES = 64;
 const SLICE_BYTES = 256 * 1024;
 
-const digest = (bytes: Uint8Array): string => hash('sha256', bytes, 'hex');
+export const digest = (bytes: Uint8Array): string => hash('sha256', bytes, 'hex');
 
 const isCommand = ({ kind, data }: LogEntry): boolean => kind === EntryKind.normal && data.length > 0;
 

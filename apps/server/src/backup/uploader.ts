@@ -1,13 +1,15 @@
-import { createReadStream } from 'node:fs';
 import path from 'node:path';
 import { catalogOf, keysOf, type BackupTarget, type Mark } from '#backup';
 import { META_GROUP, type GroupId, type NodeName } from '#contracts';
 import { shardName, type ClusterView, type Engine } from '#replication';
-import { partName } from '#snapshots';
+import { partAsFile } from '#snapshots';
+import { RocksCheckpoints } from '#storage';
+import { nodeDisk } from '#wal';
 import { memoryBudget, type ServerConfig } from '../config';
 import type { Logger } from '../logging';
 import { GroupBackup, pruneIntervalMs } from './group-backup';
 import { Progress } from './progress';
+import { digest } from './replay';
 import { groupsIn, hasLeavingReplicas } from './shares';
 
 export interface BackupContext {
@@ -80,6 +82,7 @@ export class Uploader {
   backupOf(clusterId: string, group: GroupId): GroupBackup {
     const { target, engine, config, logger, signal, workFolder } = this.options;
     const cacheBytes = memoryBudget(config.memoryLimitBytes).blockCacheBytes;
+    const memory = { cacheBytes, writeBufferBytes: REPLAY_WRITE_BUFFER_BYTES, shares: 1 };
     const backup =
       this.groups.get(group) ??
       new GroupBackup({
@@ -88,8 +91,15 @@ export class Uploader {
         group,
         signal,
         snapshots: engine.snapshots,
-        rowsOf: (snapshotId) =>
-          createReadStream(path.join(config.dataDir, 'snapshots', partName(snapshotId, group))),
+        rowsOf: (snapshotId, part) =>
+          partAsFile({
+            disk: nodeDisk,
+            checkpoints: new RocksCheckpoints({ memory }),
+            digest,
+            dir: path.join(config.dataDir, 'snapshots'),
+            snapshotId,
+            part,
+          }),
         skipped: config.raftSkipEntries
           .filter((name) => name.startsWith(`${group}:`))
           .map((name) => Number(name.split(':')[1])),
@@ -98,7 +108,7 @@ export class Uploader {
         nowMs: () => engine.time.logMs(),
         removal: {
           folder: path.join(workFolder, String(group)),
-          memory: { cacheBytes, writeBufferBytes: REPLAY_WRITE_BUFFER_BYTES, shares: 1 },
+          memory,
           skippedEntries: config.raftSkipEntries.join(),
           onCorrupt: (keys) =>
             logger.error(
