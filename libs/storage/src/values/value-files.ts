@@ -1,9 +1,18 @@
 import { randomInt } from 'node:crypto';
-import { closeSync, existsSync, linkSync, openSync, readdirSync, readSync, statSync } from 'node:fs';
-import { appendFile, rm } from 'node:fs/promises';
+import {
+  closeSync,
+  constants,
+  existsSync,
+  linkSync,
+  openSync,
+  readdirSync,
+  readSync,
+  statSync,
+} from 'node:fs';
+import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { StateCorruption } from '#replication';
+import { StateCorruption, StateDiskFull } from '#replication';
 import { syncFolder } from '../generation-pointer';
 import type { Reference } from './reference';
 import { USED_SPANS_FILE } from './used-spans';
@@ -96,7 +105,7 @@ export class ValueFiles {
     });
     this.sizes.set(file, end);
     try {
-      await appendFile(this.pathOf(file), Buffer.concat(values.map(({ stored }) => stored)), { flush: true });
+      await appendSynced(this.pathOf(file), values);
       if (start === 0) await syncFolder(this.folder);
       if (statSync(this.pathOf(file)).size !== end) throw this.corruption(file, 'has changed its size');
     } catch (error) {
@@ -145,5 +154,17 @@ export class ValueFiles {
     const error = new StateCorruption(this.folder, `the file ${valueFileName(file)} ${problem}`);
     this.onCorruption?.(error);
     return error;
+  }
+}
+
+async function appendSynced(path: string, values: readonly StoredValue[]): Promise<void> {
+  const file = await open(path, constants.O_WRONLY | constants.O_APPEND);
+  try {
+    const { bytesWritten } = await file.writev(values.map(({ stored }) => stored));
+    if (bytesWritten < values.reduce((sum, { stored }) => sum + stored.length, 0))
+      throw new StateDiskFull(path);
+    await file.datasync();
+  } finally {
+    await file.close();
   }
 }

@@ -1,6 +1,7 @@
 import type { StateStore } from '#replication';
 import type { Row } from '../derived-scan';
 import { compressInThread } from '../large-write-thread';
+import { mayCompress } from './compression';
 import { encodeReference, LARGE_VALUE_BYTES, MARKER_KEY, type Reference } from './reference';
 import type { StoredValue } from './value-files';
 import type { ValueReader } from './value-reader';
@@ -120,12 +121,15 @@ export class ValueMover {
   /** A value from another file keeps its bytes. */
   private async storedValues(rows: readonly Row[]): Promise<readonly StoredValue[]> {
     const { reader } = this.options;
-    const values = rows.map(([, value]) => value).filter(({ length }) => length >= LARGE_VALUE_BYTES);
-    const compressed = values.length > 0 ? await compressInThread(values) : [];
-    let next = 0;
+    const values = rows
+      .map(([, value]) => value)
+      .filter((value) => value.length >= LARGE_VALUE_BYTES && mayCompress(value));
+    const results = values.length > 0 ? await compressInThread(values) : [];
+    const compressed = new Map(values.map((value, at) => [value, results[at]]));
     return rows.map(([key, value]) => {
       const reference = reader.referenceIn(key, value);
-      if (reference === undefined) return { stored: compressed[next++] ?? value, valueBytes: value.length };
+      if (reference === undefined)
+        return { stored: compressed.get(value) ?? value, valueBytes: value.length };
       return { stored: reader.files.read(reference), valueBytes: reference.valueBytes };
     });
   }
