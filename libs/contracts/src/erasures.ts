@@ -38,7 +38,7 @@ export interface ErasureReport {
 export interface GivenUp {
   /**
    * `roll_forward`: the moments between two named snapshots. `backup`: the last moments before the log was cut, which a
-   * failing target did not accept. `snapshot`: a corrupt part, which could not be rewritten.
+   * failing target did not accept. `snapshot`: a part that was corrupt, or whose room the erasure needed.
    */
   readonly kind: 'roll_forward' | 'backup' | 'snapshot';
   readonly group: GroupId;

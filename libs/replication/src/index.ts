@@ -70,7 +70,16 @@ export { UncertainInstall } from './group/uncertain-install';
 export { readRaftFrame } from './peers/raft-frame';
 export { COMMAND_LEVEL, ENCODED_VECTORS_LEVEL, SCALING_LEVEL } from './protocol/levels';
 export { NO_SETTINGS, type NamespaceSettings, type NodeDocument } from './cluster/documents';
-export type { PartWriter, SnapshotArchive, SnapshotPart, SnapshotRecord } from './features/snapshots/archive';
+export type {
+  CheckpointParts,
+  NewCheckpoint,
+  PartDraft,
+  PartVerdict,
+  PartWriter,
+  SnapshotArchive,
+  SnapshotPart,
+  SnapshotRecord,
+} from './features/snapshots/archive';
 export type {
   DumpStream,
   HeldGroup,
@@ -105,3 +114,4 @@ export type {
   CopyProgress,
   OpenCheckpoint,
 } from './checkpoints';
+export { isSnapshotRow } from './features/snapshots/edited-rows';

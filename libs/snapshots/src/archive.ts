@@ -1,15 +1,17 @@
 import type { GroupId } from '#contracts';
-import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from '#replication';
+import type { PartVerdict, SnapshotArchive, SnapshotPart, SnapshotRecord } from '#replication';
 import type { Digest } from '#state-machine';
+import { CheckpointFolders, type CheckpointSettings } from './checkpoint-folders';
+import type { PartContent } from './checkpoint-pieces';
 import { POOL_COMPRESSION, type Compression } from './compression';
 import { SnapshotCorruption } from './errors';
 import { MANIFEST_NAME, readManifest, writeManifest } from './manifest';
 import { PartFile } from './part-file';
-import { partName, UNFINISHED } from './part-names';
+import { isFolderName, partName, storedName, UNFINISHED } from './part-names';
 import { readPart } from './read-part';
 import { completed, type SnapshotDisk } from './snapshot-disk';
 
-export interface OpenArchiveOptions {
+export interface OpenArchiveOptions extends CheckpointSettings {
   /**
    * Folder of the snapshots; created if it does not exist. The caller holds a lock: one process at a time may open it.
    */
@@ -40,7 +42,9 @@ export async function openArchive(options: OpenArchiveOptions): Promise<Archive>
  * synced, and only then does the manifest name the snapshot. Removal uses the reverse order.
  */
 export class Archive implements SnapshotArchive {
-  private readonly writers = new Map<string, PartFile>();
+  readonly checkpoints: CheckpointFolders;
+  /** The unfinished files and folders that are in use, by their names. */
+  private readonly writers = new Map<string, { close(): Promise<unknown> }>();
   /** The last change of file names. Changes run one after another. */
   private last: Promise<unknown> = Promise.resolve();
   /** Set while the manifest on the disk may differ from `named`, because writing it failed. */
@@ -49,10 +53,22 @@ export class Archive implements SnapshotArchive {
   constructor(
     private readonly options: OpenArchiveOptions,
     private named: readonly SnapshotRecord[],
-  ) {}
+  ) {
+    this.checkpoints = new CheckpointFolders({
+      ...options,
+      records: () => this.named,
+      exclusively: (act) => this.exclusively(act),
+      onBegun: (name, work) => this.writers.set(name, { close: () => work.catch(() => undefined) }),
+    });
+  }
 
   records(): readonly SnapshotRecord[] {
     return this.named;
+  }
+
+  current(snapshotId: string, part: SnapshotPart): SnapshotPart | undefined {
+    const { parts = [] } = this.named.find((record) => record.snapshotId === snapshotId) ?? {};
+    return parts.find((other) => storedName(snapshotId, other) === storedName(snapshotId, part));
   }
 
   begin(snapshotId: string, group: GroupId, revision?: number): PartFile {
@@ -77,22 +93,18 @@ export class Archive implements SnapshotArchive {
     part: SnapshotPart,
     digest: Digest,
     onPiece: (bytes: Uint8Array) => Promise<void>,
-  ): Promise<boolean> {
-    const { disk, dir } = this.options;
-    const name = partName(snapshotId, part.group, part.revision);
-    if (part.isOutvoted || !disk.list(dir).includes(name)) return false;
-    try {
-      return (await readPart({ disk, path: this.path(name), digest, onPiece })).part.digest === part.digest;
-    } catch (error) {
-      if (error instanceof SnapshotCorruption) return false;
-      throw error;
-    }
+  ): Promise<PartVerdict> {
+    const content = await this.contentOf(snapshotId, part, digest, onPiece);
+    const isNews = content === undefined ? !part.isOutvoted && !part.isCorrupt : part.digest === '';
+    if (part.checkpoint && isNews) await this.amend(snapshotId, part, content ?? { isCorrupt: true });
+    if (this.current(snapshotId, part) === undefined) return 'gone';
+    return content === undefined ? 'corrupt' : 'intact';
   }
 
-  replace(snapshotId: string, part: SnapshotPart): Promise<void> {
+  replace(snapshotId: string, part: SnapshotPart, changes: Partial<SnapshotPart>): Promise<void> {
     return this.exclusively(async () => {
-      await this.giveNames(snapshotId, [part]);
-      await this.changePart(snapshotId, part.group, () => part);
+      await this.giveNames(snapshotId, [{ ...part, ...changes }]);
+      await this.changePart(snapshotId, part.group, (current) => ({ ...current, ...changes }));
       await this.removeUnnamed();
     });
   }
@@ -138,8 +150,47 @@ export class Archive implements SnapshotArchive {
     });
   }
 
-  bytes(): number {
-    return this.named.flatMap(({ parts }) => parts).reduce((sum, { bytes }) => sum + bytes, 0);
+  bytes(records = this.named): number {
+    const folders: string[] = [];
+    let fileBytes = 0;
+    for (const { snapshotId, parts } of records) {
+      for (const part of parts) {
+        if (part.checkpoint) folders.push(storedName(snapshotId, part));
+        else fileBytes += part.bytes;
+      }
+    }
+    return fileBytes + this.checkpoints.ownBytes(folders);
+  }
+
+  forgetSizes(): void {
+    this.checkpoints.forgetSizes();
+  }
+
+  /** Resolves with `undefined` unless the whole part was read and is valid. */
+  private async contentOf(
+    snapshotId: string,
+    part: SnapshotPart,
+    digest: Digest,
+    onPiece: (bytes: Uint8Array) => Promise<void>,
+  ): Promise<PartContent | undefined> {
+    const { disk, dir } = this.options;
+    const name = storedName(snapshotId, part);
+    if (part.isOutvoted || part.isCorrupt || !disk.list(dir).includes(name)) return undefined;
+    try {
+      if (part.checkpoint) return await this.checkpoints.read(snapshotId, part, digest, onPiece);
+      const read = await readPart({ disk, path: this.path(name), digest, onPiece });
+      return read.part.digest === part.digest ? part : undefined;
+    } catch (error) {
+      if (error instanceof SnapshotCorruption) return undefined;
+      throw error;
+    }
+  }
+
+  private amend(snapshotId: string, part: SnapshotPart, changes: Partial<SnapshotPart>): Promise<void> {
+    return this.exclusively(async () => {
+      if (this.current(snapshotId, part) !== undefined)
+        await this.changePart(snapshotId, part.group, (current) => ({ ...current, ...changes }));
+    });
   }
 
   private changePart(
@@ -158,8 +209,8 @@ export class Archive implements SnapshotArchive {
 
   private async giveNames(snapshotId: string, parts: readonly SnapshotPart[]): Promise<void> {
     const { disk, dir } = this.options;
-    for (const { group, revision } of parts) {
-      const name = partName(snapshotId, group, revision);
+    for (const part of parts) {
+      const name = storedName(snapshotId, part);
       await completed((done) => disk.rename(this.path(name + UNFINISHED), this.path(name), done));
       this.writers.delete(name + UNFINISHED);
     }
@@ -173,11 +224,15 @@ export class Archive implements SnapshotArchive {
 
   private async remove(unwanted: (name: string) => boolean): Promise<void> {
     const { disk, dir } = this.options;
-    const names = disk.list(dir).filter(unwanted);
-    for (const name of names) {
+    // A checkpoint that is being created may have no folder yet.
+    for (const name of [...this.writers.keys()].filter(unwanted)) {
       await this.writers.get(name)?.close();
       this.writers.delete(name);
-      await completed((done) => disk.remove(this.path(name), done));
+    }
+    const names = disk.list(dir).filter((name) => unwanted(name) && !this.isBeingWritten(name));
+    for (const name of names) {
+      if (isFolderName(name)) await this.checkpoints.remove(name);
+      else await completed((done) => disk.remove(this.path(name), done));
     }
     if (names.length > 0) await completed((done) => disk.syncFolder(dir, done));
   }
@@ -189,12 +244,18 @@ export class Archive implements SnapshotArchive {
     const kept = new Set(records.map(({ snapshotId }) => snapshotId));
     const deleted = this.named.map(({ snapshotId }) => snapshotId).filter((id) => !kept.has(id));
     this.named = records;
+    this.forgetSizes();
     if (deleted.length > 0) this.options.onDeleted?.(deleted);
+  }
+
+  /** RocksDB builds a checkpoint in a folder with a further suffix, and renames it. */
+  private isBeingWritten(name: string): boolean {
+    return [...this.writers.keys()].some((unfinished) => name.startsWith(unfinished));
   }
 
   private isNamed(name: string): boolean {
     return this.named.some(({ snapshotId, parts }) =>
-      parts.some(({ group, revision }) => partName(snapshotId, group, revision) === name),
+      parts.some((part) => storedName(snapshotId, part) === name),
     );
   }
 

@@ -92,7 +92,7 @@ async function rewrite(archive: Archive, snapshotId: string, part: SnapshotPart)
   await writer.write(pieces.next());
   const { group, index, term, commitSeq } = part;
   const next = await writer.finish({ group, index, term, commitSeq, rows: 2, digest: pieces.digest });
-  await archive.replace(snapshotId, { ...next, revision: 1 });
+  await archive.replace(snapshotId, next, { ...next, revision: 1 });
 }
 
 /** Goal: a part that is being replaced is the old one or the new one, and only that one has a file. Method: as above. */
@@ -113,7 +113,7 @@ it('replaces a part despite a crash after every disk operation', async () => {
       const archive = await openOn(disk);
       const part = archive.records()[0]!.parts[1]!;
       expect(isDone ? [2] : [2, 150]).toContain(part.rows);
-      expect(await archive.read('snap-1', part, sha256, () => Promise.resolve())).toBe(true);
+      expect(await archive.read('snap-1', part, sha256, () => Promise.resolve())).toBe('intact');
       expect([...disk.list(FOLDER)].sort()).toEqual([
         'MANIFEST',
         'snap-1.group-0',

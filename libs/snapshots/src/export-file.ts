@@ -1,6 +1,5 @@
 import { ByteReader, ByteWriter } from '#codec';
-import type { GroupId } from '#contracts';
-import type { SnapshotRecord } from '#replication';
+import type { SnapshotPart, SnapshotRecord } from '#replication';
 import { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 import { decodeManifest, encodeManifest } from './manifest';
 import { completed, type SnapshotDisk, type SnapshotFile } from './snapshot-disk';
@@ -13,31 +12,40 @@ const COPY_BYTES = 1024 * 1024;
 /** Enough for about ten thousand groups. */
 const MAX_MANIFEST_BYTES = 4 * 1024 * 1024;
 
-/** Writes a snapshot into one synced file: a header, a manifest of this snapshot, and copies of its parts. */
+/**
+ * Writes a snapshot into one synced file: a header, a manifest of this snapshot, and its parts as files of rows. All parts
+ * must have their digest. Returns the size of the file.
+ */
 export async function exportSnapshot(
   disk: SnapshotDisk,
-  fileOf: (group: GroupId, revision?: number) => string,
+  fileOf: (part: SnapshotPart) => AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   record: SnapshotRecord,
   to: { readonly folder: string; readonly name: string },
 ): Promise<number> {
-  const manifest = encodeManifest([record]);
+  // The length of a checkpoint's rows is only known once they are written, so the manifest comes last.
+  const longest = record.parts.map((part) =>
+    part.checkpoint ? asRows(part, Number.MAX_SAFE_INTEGER) : part,
+  );
+  const manifestBytes = encodeManifest([{ ...record, parts: longest }]).length;
   const head = new ByteWriter(HEAD_BYTES);
   head.raw(MAGIC);
   head.u32(EXPORT_FORMAT_VERSION);
-  head.u32(manifest.length);
+  head.u32(manifestBytes);
   const target = disk.create(`${to.folder}/${to.name}`);
   try {
-    await completed((done) => target.write([head.finish(), manifest], 0, done));
-    let position = HEAD_BYTES + manifest.length;
-    for (const { group, bytes, revision } of record.parts) {
-      const source = disk.open(fileOf(group, revision), 'read');
-      try {
-        await copy(source, { at: 0, bytes }, target, position);
-      } finally {
-        source.close();
+    const parts: SnapshotPart[] = [];
+    let position = HEAD_BYTES + manifestBytes;
+    for (const part of record.parts) {
+      const start = position;
+      for await (const chunk of fileOf(part)) {
+        await completed((done) => target.write([chunk], position, done));
+        position += chunk.length;
       }
-      position += bytes;
+      parts.push(asRows(part, position - start));
     }
+    const exported = [{ ...record, parts }];
+    const manifest = encodeManifest(exported, manifestBytes - encodeManifest(exported).length);
+    await completed((done) => target.write([head.finish(), manifest], 0, done));
     await completed((done) => target.sync(done));
     await completed((done) => disk.syncFolder(to.folder, done));
     return position;
@@ -45,6 +53,12 @@ export async function exportSnapshot(
     target.close();
   }
 }
+
+const asRows = (part: SnapshotPart, bytes: number): SnapshotPart => ({
+  ...part,
+  bytes,
+  checkpoint: undefined,
+});
 
 /** Reads the header of an exported file. Throws `SnapshotCorruption` or `SnapshotFormatUnsupported`. */
 export function readExported(disk: SnapshotDisk, path: string): ExportedSnapshot {
@@ -88,6 +102,8 @@ export class ExportedSnapshot {
         `contains ${others.length + (record ? 1 : 0)} snapshots instead of one`,
       );
     }
+    if (record.parts.some(({ checkpoint }) => checkpoint))
+      throw new SnapshotCorruption(path, 'invalid manifest: it names a checkpoint');
     this.record = record;
     for (const { group, bytes } of record.parts) {
       this.offsets.set(group, position);

@@ -51,7 +51,7 @@ export const nodeFolders: FolderDisk = {
   },
 };
 
-async function syncFolder(path: string): Promise<void> {
+export async function syncFolder(path: string): Promise<void> {
   const folder = await open(path, 'r');
   try {
     await folder.sync();

@@ -19,7 +19,7 @@ async function exported(change: (records: (Json & { parts: Json[] })[]) => unkno
   const disk = new SimDisk();
   disk.automatic = true;
   const record = await take(await openOn(disk), ID, [sampleState(3), sampleState(3)]);
-  await exportSnapshot(disk, (group) => `${FOLDER}/${record.snapshotId}.group-${group}`, record, {
+  await exportSnapshot(disk, ({ group }) => [disk.contents(`${FOLDER}/${partName(ID, group)}`)], record, {
     folder: FOLDER,
     name: 'valid',
   });

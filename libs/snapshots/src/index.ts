@@ -3,7 +3,8 @@ export { DEFLATE_OPTIONS, type Compression } from './compression';
 export { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 export { MANIFEST_FORMAT_VERSION, MANIFEST_NAME, readManifest } from './manifest';
 export { PART_FORMAT_VERSION, type PartTrailer } from './part-format';
-export { partName } from './part-names';
+export { partName, storedName } from './part-names';
+export { checkpointPieces, type StoredPart } from './checkpoint-pieces';
 export { partAsFile } from './part-as-file';
 export { readPart, type ReadPartOptions } from './read-part';
 export { completed, type DiskDone, type SnapshotDisk, type SnapshotFile } from './snapshot-disk';
@@ -13,7 +14,7 @@ export { exportSnapshot, readExported, type ExportedSnapshot } from './export-fi
 export {
   SHARDS_FOLDER,
   joinRecords,
-  partFile,
+  partPath,
   setAsideUnlisted,
   shardFolder,
   shardsIn,

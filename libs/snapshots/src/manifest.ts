@@ -5,7 +5,9 @@ import { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 import { expectDistinct, expectRecord } from './record-rules';
 import { completed, type SnapshotDisk } from './snapshot-disk';
 
-export const MANIFEST_FORMAT_VERSION = 3;
+export const MANIFEST_FORMAT_VERSION = 4;
+/** A manifest without checkpoints keeps this version. */
+const ROWS_FORMAT_VERSION = 3;
 /** A manifest of complete snapshots keeps this version. Its readers would take an incomplete snapshot for a complete one. */
 const COMPLETE_FORMAT_VERSION = 2;
 export const MANIFEST_NAME = 'MANIFEST';
@@ -44,13 +46,19 @@ export function decodeManifest(bytes: Uint8Array, path: string): readonly Snapsh
   }
 }
 
-export function encodeManifest(snapshots: readonly SnapshotRecord[]): Uint8Array {
-  const body = encodeUtf8(`${JSON.stringify({ snapshots }, undefined, 2)}\n`);
+/** `paddingBytes` adds spaces behind the JSON. */
+export function encodeManifest(snapshots: readonly SnapshotRecord[], paddingBytes = 0): Uint8Array {
+  const body = encodeUtf8(`${JSON.stringify({ snapshots }, undefined, 2)}${' '.repeat(paddingBytes)}\n`);
   const sum = crc32(body).toString(16).padStart(8, '0');
+  return Buffer.concat([encodeUtf8(`agentstate-snapshots ${versionFor(snapshots)} ${sum}\n`), body]);
+}
+
+function versionFor(snapshots: readonly SnapshotRecord[]): number {
+  if (snapshots.some(({ parts }) => parts.some(({ checkpoint }) => checkpoint)))
+    return MANIFEST_FORMAT_VERSION;
   const hasGaps = ({ missing, parts }: SnapshotRecord): boolean =>
     missing !== undefined || parts.some(({ asOfMs }) => asOfMs !== undefined);
-  const version = snapshots.some(hasGaps) ? MANIFEST_FORMAT_VERSION : COMPLETE_FORMAT_VERSION;
-  return Buffer.concat([encodeUtf8(`agentstate-snapshots ${version} ${sum}\n`), body]);
+  return snapshots.some(hasGaps) ? ROWS_FORMAT_VERSION : COMPLETE_FORMAT_VERSION;
 }
 
 /** Replaces the manifest atomically: a crash leaves the old one or the new one. */

@@ -15,3 +15,8 @@ export const storedName = (snapshotId: string, { group, revision, checkpoint }: 
   checkpoint
     ? checkpointName(snapshotId, group, checkpoint.generation)
     : partName(snapshotId, group, revision);
+
+export const DRAFT = `.draft${UNFINISHED}`;
+
+/** Whether this is the name of a checkpoint, finished or not, or of its draft. */
+export const isFolderName = (name: string): boolean => /\.checkpoint-\d+(\.draft)?(\.tmp)*$/.test(name);

@@ -38,6 +38,8 @@ export function expectSnapshotId(snapshotId: string): void {
 export function expectPart(part: Omit<SnapshotPart, 'bytes'>): void {
   expectNumber('group', part.group, LARGEST_GROUP);
   for (const name of ['index', 'term', 'commitSeq', 'rows'] as const) expectNumber(name, part[name]);
+  if (part.checkpoint !== undefined) expectNumber('checkpoint.generation', part.checkpoint.generation);
+  if (part.checkpoint !== undefined && part.digest === '') return;
   if (typeof part.digest !== 'string' || !DIGEST.test(part.digest)) throw new Error('invalid digest');
 }
 

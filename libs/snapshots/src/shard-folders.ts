@@ -1,11 +1,12 @@
 import { existsSync, readdirSync } from 'node:fs';
-import { link, rename } from 'node:fs/promises';
-import { join } from 'node:path';
+import { link, readdir, rename } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { META_GROUP, type GroupId } from '#contracts';
-import { shardFor, type SnapshotRecord } from '#replication';
+import { shardFor, type SnapshotPart, type SnapshotRecord } from '#replication';
 import { openArchive, withParts, type Archive } from './archive';
+import { nodeFolders, syncFolder } from './folder-disk';
 import { MANIFEST_NAME } from './manifest';
-import { partName, UNFINISHED } from './part-names';
+import { storedName, UNFINISHED } from './part-names';
 import type { SnapshotDisk } from './snapshot-disk';
 
 // The first shard of a node stores its data in the data folder itself, the others in `shards/<number>/`. Each has the
@@ -26,11 +27,10 @@ export function shardsIn(dataDir: string): readonly number[] {
   return [0, ...names.map(Number).sort((left, right) => left - right)];
 }
 
-/** Returns the file of a part in the first shard that has it. */
-export function partFile(dataDir: string, snapshotId: string, group: GroupId, revision?: number): string {
-  const fileIn = (shard: number): string =>
-    join(snapshotsOf(dataDir, shard), partName(snapshotId, group, revision));
-  return fileIn(shardsIn(dataDir).find((shard) => existsSync(fileIn(shard))) ?? 0);
+/** Returns the file or folder of a part in the first shard that has it. */
+export function partPath(dataDir: string, snapshotId: string, part: SnapshotPart): string {
+  const pathIn = (shard: number): string => join(snapshotsOf(dataDir, shard), storedName(snapshotId, part));
+  return pathIn(shardsIn(dataDir).find((shard) => existsSync(pathIn(shard))) ?? 0);
 }
 
 /**
@@ -45,7 +45,8 @@ export async function setAsideUnlisted(
   for (const shard of shardsIn(dataDir)) {
     const from = snapshotsOf(dataDir, shard);
     const names = existsSync(from) ? readdirSync(from) : [];
-    if (names.includes(MANIFEST_NAME) || !names.some((name) => /\.group-[\d.]+$/.test(name))) continue;
+    if (names.includes(MANIFEST_NAME) || !names.some((name) => /\.group-[\d.]+(checkpoint-\d+)?$/.test(name)))
+      continue;
     // Not in the folder of the shard, which is deleted if the node has fewer shards.
     const to = join(dataDir, `${prefix}-snapshots${shard === 0 ? '' : `-${shard}`}`);
     await rename(from, to);
@@ -84,9 +85,9 @@ export async function spreadSnapshots(disk: SnapshotDisk, dataDir: string, shard
         const parts = record.parts.filter(
           ({ group }) => moves(group) && !known?.parts.some((one) => one.group === group),
         );
-        for (const { group, revision } of parts) {
-          const name = partName(record.snapshotId, group, revision);
-          await link(
+        for (const part of parts) {
+          const name = storedName(record.snapshotId, part);
+          await (part.checkpoint ? linkFolder : link)(
             join(snapshotsOf(dataDir, from), name),
             join(snapshotsOf(dataDir, to), name + UNFINISHED),
           );
@@ -96,4 +97,11 @@ export async function spreadSnapshots(disk: SnapshotDisk, dataDir: string, shard
       await source.retain((_, { group }) => !moves(group));
     }
   }
+}
+
+async function linkFolder(from: string, to: string): Promise<void> {
+  await nodeFolders.makeFolder(dirname(to), basename(to));
+  for (const entry of await readdir(from, { withFileTypes: true }))
+    await (entry.isDirectory() ? linkFolder : link)(join(from, entry.name), join(to, entry.name));
+  await syncFolder(to);
 }

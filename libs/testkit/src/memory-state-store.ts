@@ -14,6 +14,18 @@ type Admit = (bytes: number) => boolean;
 
 const UNLIMITED: Admit = () => true;
 
+export type Row = readonly [key: Uint8Array, value: Uint8Array];
+
+/** The rows in the files of a state. */
+export interface StateFiles {
+  readonly rows: Iterable<Row>;
+  readonly deleted: Iterable<Row>;
+}
+
+export interface CheckpointWriter {
+  create(folder: string, contents: () => StateFiles): Promise<void>;
+}
+
 /**
  * The part of a replica's state that survives a crash: the synced rows, and the unsynced batches, the last of which
  * may be lost.
@@ -21,6 +33,8 @@ const UNLIMITED: Admit = () => true;
 class SimulatedStateDisk {
   synced = new SortedRows();
   unsynced: WriteSet[] = [];
+  /** No compaction removes these. Only a store with checkpoints records them. */
+  readonly deleted: Row[] = [];
   /** Size of the rows, including those of the unsynced batches. */
   bytes = 0;
 
@@ -47,11 +61,16 @@ export class MemoryStateStore implements StateStore {
   /** Simulates a full disk: writes fail, reads work. */
   isFull = false;
   private pinned = 0;
+  readonly checkpoint?: (folder: string) => Promise<void>;
 
   constructor(
     private readonly disk = new SimulatedStateDisk(),
     private readonly admit = UNLIMITED,
+    checkpoints?: CheckpointWriter,
   ) {
+    if (checkpoints)
+      this.checkpoint = (folder) =>
+        checkpoints.create(folder, () => ({ rows: this.rows.all(), deleted: disk.deleted }));
     this.rows.apply({ puts: disk.synced.all(), deletes: [] });
     for (const writes of disk.unsynced) this.rows.apply(writes);
   }
@@ -95,6 +114,8 @@ export class MemoryStateStore implements StateStore {
     // As in RocksDB, a row needs new space even if it replaces another.
     const bytes = writes.puts.reduce((sum, row) => sum + sizeOf(row), 0);
     if (this.isFull || !this.admit(bytes)) throw new StateDiskFull('memory');
+    for (const key of this.checkpoint ? writes.deletes : [])
+      this.disk.deleted.push([key, this.rows.get(key) ?? new Uint8Array(0)]);
     this.rows.apply(writes);
     this.disk.unsynced.push(writes);
     this.disk.bytes = this.rows.bytes;
@@ -136,6 +157,8 @@ function assertLength(key: Uint8Array): void {
 
 /** The state folders of one simulated node. */
 export class MemoryStateStores implements StateStores {
+  /** Gives checkpoints to the stores that are opened from now on. */
+  checkpoints: CheckpointWriter | undefined;
   private readonly disks = new Map<GroupId, SimulatedStateDisk>();
   /** For each group, the next state that is being built, or the replaced one until it is cleaned up. */
   private readonly spares = new Map<GroupId, SimulatedStateDisk>();
@@ -153,7 +176,7 @@ export class MemoryStateStores implements StateStores {
     this.spares.delete(group);
     const disk = this.disks.get(group) ?? new SimulatedStateDisk();
     this.disks.set(group, disk);
-    const store = new MemoryStateStore(disk, this.admit);
+    const store = new MemoryStateStore(disk, this.admit, this.checkpoints);
     this.opened.set(group, store);
     return store;
   }
@@ -166,7 +189,7 @@ export class MemoryStateStores implements StateStores {
 
   begin(group: GroupId): Promise<NextGeneration> {
     const disk = new SimulatedStateDisk();
-    const store = new MemoryStateStore(disk, this.admit);
+    const store = new MemoryStateStore(disk, this.admit, this.checkpoints);
     let spare = disk;
     this.spares.set(group, spare);
     const deleteSpare = (): void => {

@@ -1,12 +1,20 @@
+import path from 'node:path';
 import type { SnapshotPart, SnapshotRecord } from '#replication';
+import type { StoredPart } from '#snapshots';
 import { CommandFailure } from '../terminal';
 import { exists, foldersIn } from './data-folder';
 import { sha256 } from './sha256';
+
+const LARGE_VALUE_BYTES = 2_048;
 
 export interface CheckedParts {
   readonly rows: number;
   /** Total size of the rows, uncompressed; roughly the size of the restored state. */
   readonly rawBytes: number;
+  /** The part of `rawBytes` in values that a state keeps in value files. */
+  readonly largeBytes: number;
+  /** The snapshot with the digest and the number of rows of every part. */
+  readonly record: SnapshotRecord;
 }
 
 /**
@@ -19,31 +27,36 @@ export async function checkParts(
   onBytes: (bytes: number) => void = () => undefined,
   isUnpublished = false,
 ): Promise<CheckedParts> {
+  const { rowsOfPiece } = await import('#state-machine');
+  const parts: SnapshotPart[] = [];
   let rows = 0;
+  let largeBytes = 0;
   let rawBytes = 0;
   let before = 0;
   for (const part of record.parts) {
-    await readWholePart(dataDir, record, part, (bytes, position) => {
+    const read = await readWholePart(dataDir, record, part, (bytes, position) => {
       rawBytes += bytes.length;
+      for (const [, { length }] of rowsOfPiece(bytes)) if (length >= LARGE_VALUE_BYTES) largeBytes += length;
       onBytes(before + position);
     }, isUnpublished);
     before += part.bytes;
-    rows += part.rows;
+    rows += read.rows;
+    parts.push(read);
   }
-  return { rows, rawBytes };
+  return { rows, rawBytes, largeBytes, record: { ...record, parts } };
 }
 
-/** Reads and verifies one part, and checks that it matches the manifest. An unpublished part has a temporary name. */
+/** Reads and verifies one part, and returns it with its digest. An unpublished part has a temporary name. */
 export async function readWholePart(
   dataDir: string,
   record: SnapshotRecord,
   part: SnapshotPart,
   onPiece: (bytes: Uint8Array, positionBytes: number) => void | Promise<void>,
   isUnpublished = false,
-): Promise<void> {
-  const { partFile, partName, readPart } = await import('#snapshots');
+): Promise<SnapshotPart> {
+  const { partName, partPath, readPart } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
-  const file = isUnpublished ? `${foldersIn(dataDir).snapshots}/${partName(record.snapshotId, part.group, part.revision)}.tmp` : partFile(dataDir, record.snapshotId, part.group, part.revision);
+  const file = isUnpublished ? `${foldersIn(dataDir).snapshots}/${partName(record.snapshotId, part.group, part.revision)}.tmp` : partPath(dataDir, record.snapshotId, part);
   if (part.isOutvoted) {
     throw new CommandFailure(
       `group ${part.group} of the snapshot ${record.snapshotId} differs from that of the other replicas. Use the snapshot of another node.`,
@@ -54,6 +67,7 @@ export async function readWholePart(
       `the snapshot ${record.snapshotId} is incomplete: ${file} is missing. Use another snapshot.`,
     );
   }
+  if (part.checkpoint) return readCheckpoint(await storedPart(dataDir, record, part), onPiece);
   const read = await readPart({ disk: nodeDisk, path: file, digest: sha256, onPiece });
   const isExpected =
     read.snapshotId === record.snapshotId &&
@@ -65,4 +79,37 @@ export async function readWholePart(
     read.bytes === part.bytes;
   if (!isExpected)
     throw new CommandFailure(`${file} does not match the snapshot manifest. Use another snapshot.`);
+  return part;
+}
+
+/** Finds a published part in the shards of a data folder. */
+export async function storedPart(dataDir: string, { snapshotId }: SnapshotRecord, part: SnapshotPart): Promise<StoredPart> {
+  const { partPath } = await import('#snapshots');
+  const { RocksCheckpoints } = await import('#storage');
+  const { nodeDisk: disk } = await import('#wal');
+  const dir = path.dirname(partPath(dataDir, snapshotId, part));
+  return { disk, checkpoints: new RocksCheckpoints(), digest: sha256, dir, snapshotId, part };
+}
+
+async function readCheckpoint(
+  stored: StoredPart,
+  onPiece: (bytes: Uint8Array, positionBytes: number) => void | Promise<void>,
+): Promise<SnapshotPart> {
+  const { checkpointPieces } = await import('#snapshots');
+  let { part } = stored;
+  let rawBytes = 0;
+  for await (const { bytes, content } of checkpointPieces(stored)) {
+    rawBytes += bytes.length;
+    await onPiece(bytes, Math.min(rawBytes, part.bytes));
+    part = { ...part, ...content };
+  }
+  return part;
+}
+
+/** Returns a snapshot without the parts that its node has found corrupt. Their groups count as missing. */
+export function withoutCorruptParts(record: SnapshotRecord): SnapshotRecord {
+  const corrupt = record.parts.filter(({ isCorrupt }) => isCorrupt).map(({ group }) => group);
+  if (corrupt.length === 0) return record;
+  const parts = record.parts.filter(({ isCorrupt }) => !isCorrupt);
+  return { ...record, parts, missing: [...(record.missing ?? []), ...corrupt] };
 }

@@ -1,5 +1,8 @@
 import type { SnapshotRecord } from '#replication';
+import { CommandFailure } from '../terminal';
 import { snapshotsIn } from './data-folder';
+
+export class SnapshotDeleted extends CommandFailure {}
 
 /**
  * Runs `read` on a snapshot of a node that may be running. An erasure replaces the files of a snapshot with their next
@@ -14,11 +17,12 @@ export async function withNewestRevision<Result>(
     return await read(record);
   } catch (error) {
     const newest = (await snapshotsIn(dataDir)).find(({ snapshotId }) => snapshotId === record.snapshotId);
-    if (newest === undefined || revisionsOf(newest) === revisionsOf(record)) throw error;
+    if (newest === undefined) throw new SnapshotDeleted(`the node has deleted the snapshot ${record.snapshotId}. Use a newer one.`);
+    if (revisionsOf(newest) === revisionsOf(record)) throw error;
     return withNewestRevision(dataDir, newest, read);
   }
 }
 
 function revisionsOf({ parts }: SnapshotRecord): string {
-  return parts.map(({ group, revision = 0 }) => `${group}.${revision}`).join();
+  return parts.map(({ group, revision = 0, checkpoint }) => `${group}.${revision}.${checkpoint?.generation}`).join();
 }

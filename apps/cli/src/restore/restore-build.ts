@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import path from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   META_GROUP,
   NO_MEMBER,
@@ -17,13 +18,13 @@ import type {
   RollTarget,
   SnapshotPart,
 } from '#replication';
-import type { RocksStateStores } from '#storage';
 import { readWholePart } from '../data/check-parts';
 import { openNodeLog } from '../data/stored-groups';
 import { sha256 } from '../data/sha256';
 import { CommandFailure } from '../terminal';
 import { lastPosition } from './last-position';
 import type { RestorePlan } from './restore-plan';
+import { dropDeletedRows, loadCheckpoint, type RestoredStates } from './shared-values';
 
 /** Receives the current step of a restore and its progress from 0 to 1. */
 export type OnProgress = (what: string, share: number) => void;
@@ -63,15 +64,15 @@ export async function buildRestored(
   const memory = { ...STATE_MEMORY, shares: Math.max(1, record.parts.length - 1) };
   const stores = new RocksStateStores({ folder: path.join(building, 'groups'), memory });
   const opened = new Map<GroupId, StateStore>();
+  const states = { building, stores, opened };
   try {
-    for (const part of record.parts) {
-      const store = await stores.open(part.group);
-      opened.set(part.group, store);
-      await loadPart(plan, part, store, options.onProgress);
-    }
-    const meta = await metaOfComplete(plan, opened);
-    const lastSeq = await lastPosition(plan, meta);
-    const rolled = await rollAll(plan, { stores, opened }, options.onProgress);
+    for (const part of record.parts) await loadPart(plan, part, states, options.onProgress);
+    const lastSeq = await lastPosition(plan, await metaOfComplete(plan, opened));
+    const rounds = await erasureRounds(states);
+    const rolled = await rollAll(plan, states, options.onProgress);
+    // The log of a backup has both the erased objects and their erasure, which the restored node doesn't repeat.
+    if (plan.isBackup === true && (await erasureRounds(states)) > rounds) await dropDeletedRows(states);
+    const meta = opened.get(META_GROUP) as StateStore;
     const identities = new IdentityFile(building);
     const incarnation = await identities.incarnation();
     const name = (plan.nodeId ?? plan.identity?.name ?? record.node.name) as NodeName;
@@ -115,13 +116,25 @@ export async function buildRestored(
   }
 }
 
+/** Returns a number that grows whenever a group begins or completes a round of erasures. */
+async function erasureRounds({ opened }: RestoredStates): Promise<number> {
+  const { readErasureRound } = await import('#state-machine');
+  const rounds = [...opened.values()].map((store) => readErasureRound(store));
+  return rounds.reduce((sum, { number, confirmed }) => sum + number + confirmed.number, 0);
+}
+
 async function loadPart(
-  { dataDir, record, isOwnState }: RestorePlan,
+  { dataDir, record, isOwnState, sharesValues }: RestorePlan,
   part: SnapshotPart,
-  store: StateStore,
+  states: RestoredStates,
   onProgress: OnProgress,
 ): Promise<void> {
   const { rowsOfPiece } = await import('#state-machine');
+  const { partPath } = await import('#snapshots');
+  const store = await states.stores.open(part.group);
+  states.opened.set(part.group, store);
+  if (sharesValues && part.checkpoint)
+    return loadCheckpoint(states, part.group, partPath(dataDir, record.snapshotId, part));
   await readWholePart(
     dataDir,
     record,
@@ -129,6 +142,8 @@ async function loadPart(
     (bytes, position) => {
       store.write({ puts: [...rowsOfPiece(bytes)], deletes: [] });
       onProgress(`group ${part.group}: rows`, position / part.bytes);
+      // The store moves large values into their files in the background.
+      return nextTurn();
     },
     isOwnState,
   );
@@ -160,7 +175,7 @@ async function metaOfComplete(
  */
 async function rollAll(
   plan: RestorePlan,
-  { stores, opened }: { readonly stores: RocksStateStores; readonly opened: Map<GroupId, StateStore> },
+  { stores, opened }: RestoredStates,
   onProgress: OnProgress,
 ): Promise<Restored['rolled']> {
   const { target, seqGroup, dataDir, record } = plan;
@@ -184,7 +199,7 @@ async function rollAll(
       target: current,
       onProgress: (entries) => {
         onProgress(`group ${group}: log`, Math.min(1, entries / total));
-        return Promise.resolve();
+        return nextTurn();
       },
     });
     rolled.push({ ...state, group });

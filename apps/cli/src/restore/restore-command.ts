@@ -2,6 +2,7 @@ import path from 'node:path';
 import { Command, Option } from 'commander';
 import { META_GROUP, commitSeq, readTime } from '#contracts';
 import type { LostGroup, RollTarget, SnapshotRecord } from '#replication';
+import { withoutCorruptParts } from '../data/check-parts';
 import { lockData, expectStopped, exists, snapshotIn } from '../data/data-folder';
 import { withLock } from '../data/folder-changes';
 import { expectComplete, gapsText } from '../data/incomplete';
@@ -101,7 +102,7 @@ async function restore(options: RestoreOptions, terminal: Terminal): Promise<voi
   const request = { dataDir, target, ns, nodeId, ignoreDamagedLog, isOwnState, skippedEntries };
   const approve = async (record: SnapshotRecord): Promise<RestorePlan> => {
     if (options.allowIncomplete !== true) await expectComplete(record);
-    const plan = await planRestore({ record, ...request }, (bytes) =>
+    const plan = await planRestore({ record: withoutCorruptParts(record), ...request }, (bytes) =>
       bar.show(`checking, ${Math.round(bytes / 1_000_000)} MB`, 0),
     ).finally(() => bar.end());
     terminal.out(explainPlan(plan));

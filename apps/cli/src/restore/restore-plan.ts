@@ -3,7 +3,7 @@ import { commandTime } from '#codec';
 import { EntryKind, type GroupId } from '#contracts';
 import type { LogGroupState, NodeIdentity, RollTarget, SnapshotPart, SnapshotRecord } from '#replication';
 import type { LogReader } from '#wal';
-import { checkParts } from '../data/check-parts';
+import { type CheckedParts, checkParts } from '../data/check-parts';
 import { exists, foldersIn } from '../data/data-folder';
 import { CommandFailure } from '../terminal';
 import { groupOfPosition } from './position-group';
@@ -40,20 +40,25 @@ export interface RestorePlan extends RestoreRequest {
   /** The group that a target position refers to. */
   readonly seqGroup: GroupId | undefined;
   readonly rows: number;
+  /** Set if a copy has no room. The restored states then get hard links to the value files of the checkpoints. */
+  readonly sharesValues: boolean;
 }
 
 /** Space for the log of the restored node: the current segment and the next one. */
 const LOG_BYTES = 2 * 64 * 1024 * 1024;
 /** While RocksDB compacts, the state can take more space than its rows. */
 const STATE_SHARE = 1.5;
+/** Large values are not compacted, but some pass through the tables. */
+const VALUE_SHARE = 1.1;
 
 /** Reads and verifies all input without changing it. Rejects with a one-line reason if the restore is impossible. */
 export async function planRestore(
   request: RestoreRequest,
   onBytes: (bytes: number) => void,
 ): Promise<RestorePlan> {
-  const { dataDir, record, isOwnState, ignoreDamagedLog } = request;
-  const { rows, rawBytes } = await checkParts(dataDir, record, onBytes, isOwnState);
+  const { dataDir, isOwnState, ignoreDamagedLog } = request;
+  const checked = await checkParts(dataDir, request.record, onBytes, isOwnState);
+  const { record, rows } = checked;
   const identity = await identityIn(dataDir);
   const { reader, damage } = await readLog(request);
   try {
@@ -75,8 +80,19 @@ export async function planRestore(
     }
     const seqGroup =
       target.kind === 'seq' && reader ? groupOfPosition(record, reader, target.seq, request.ns) : undefined;
-    await expectSpace(dataDir, rawBytes);
-    return { ...request, target, identity, isOfThisLog, log, damagedLog: damage, seqGroup, rows };
+    const sharesValues = (await planSpace(dataDir, checked)) === 'share';
+    return {
+      ...request,
+      record,
+      sharesValues,
+      target,
+      identity,
+      isOfThisLog,
+      log,
+      damagedLog: damage,
+      seqGroup,
+      rows,
+    };
   } finally {
     reader?.close();
   }
@@ -182,10 +198,22 @@ function expectTime(timeMs: number, snapshotMs: number, endMs: number): void {
   }
 }
 
-async function expectSpace(dataDir: string, rawBytes: number): Promise<void> {
+/** A copy is preferred, because the snapshot then stays independent of the restored node. */
+async function planSpace(
+  dataDir: string,
+  { record, rawBytes, largeBytes }: CheckedParts,
+): Promise<'copy' | 'share'> {
+  const { partPath } = await import('#snapshots');
+  const { RocksCheckpoints } = await import('#storage');
   const { bavail, bsize } = await statfs(dataDir);
-  const needed = Math.ceil(rawBytes * STATE_SHARE) + LOG_BYTES;
-  if (bavail * bsize >= needed) return;
+  const tableBytes = (rawBytes - largeBytes) * STATE_SHARE + LOG_BYTES;
+  if (bavail * bsize >= tableBytes + largeBytes * VALUE_SHARE) return 'copy';
+  const sharedBytes = record.parts
+    .filter(({ checkpoint }) => checkpoint)
+    .flatMap((part) => new RocksCheckpoints().files(partPath(dataDir, record.snapshotId, part)))
+    .reduce((sum, { bytes, isValueFile }) => sum + (isValueFile ? bytes : 0), 0);
+  const needed = tableBytes + Math.max(0, largeBytes - sharedBytes) * VALUE_SHARE;
+  if (bavail * bsize >= needed) return 'share';
   throw new CommandFailure(
     `not enough space in ${dataDir}: the restore needs about ${megabytes(needed)} MB more, and ${megabytes(bavail * bsize)} MB are free. Free some space and try again.`,
   );

@@ -3,14 +3,14 @@ import path from 'node:path';
 import { Command } from 'commander';
 import { ConnectionError, type Problem } from '#client';
 import { META_GROUP } from '#contracts';
-import type { SnapshotRecord } from '#replication';
+import type { SnapshotPart, SnapshotRecord } from '#replication';
 import type { Archive } from '#snapshots';
 import { AdminClient, type ClientOptions } from '../cluster/admin-client';
-import { checkParts } from '../data/check-parts';
+import { checkParts, storedPart, withoutCorruptParts } from '../data/check-parts';
 import { expectStopped, snapshotIn, snapshotsIn, exists, foldersIn } from '../data/data-folder';
 import { withArchive, withLock } from '../data/folder-changes';
 import { expectComplete, gapsText } from '../data/incomplete';
-import { withNewestRevision } from '../data/newest-revision';
+import { SnapshotDeleted, withNewestRevision } from '../data/newest-revision';
 import { oneLine } from '../printable';
 import { CommandFailure, type Terminal } from '../terminal';
 
@@ -150,6 +150,10 @@ function verifyCommand(terminal: Terminal): Command {
         try {
           terminal.out(await withNewestRevision(dataDir, record, (current) => verdictOn(dataDir, current)));
         } catch (error) {
+          if (error instanceof SnapshotDeleted) {
+            if (all) continue;
+            throw error;
+          }
           corrupt++;
           terminal.out(`${record.snapshotId}: CORRUPT, ${(error as Error).message}\n`);
         }
@@ -172,8 +176,8 @@ function exportCommand(terminal: Terminal): Command {
     .action(async ({ dataDir, snapshotId, to, allowIncomplete }: ExportOptions) => {
       await withNewestRevision(dataDir, await snapshotIn(dataDir, snapshotId), async (record) => {
         if (allowIncomplete !== true) await expectComplete(record);
-        await checkParts(dataDir, record);
-        terminal.out(`${to}: ${await exportTo(dataDir, record, to)} bytes\n`);
+        const checked = await checkParts(dataDir, withoutCorruptParts(record));
+        terminal.out(`${to}: ${await exportTo(dataDir, checked.record, to)} bytes\n`);
         await warnOfGaps(record, terminal);
       });
     });
@@ -218,19 +222,17 @@ function lineOf({ snapshotId, createdMs, parts }: SnapshotRecord): string {
 
 /** Exports a snapshot to a new file and returns its size. Removes the file if the export fails. */
 async function exportTo(dataDir: string, record: SnapshotRecord, file: string): Promise<number> {
-  const { exportSnapshot, partFile } = await import('#snapshots');
+  const { exportSnapshot, partAsFile } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
   if (await exists(file)) throw new CommandFailure(`${file} already exists. Choose another file.`);
   const to = { folder: path.dirname(path.resolve(file)), name: path.basename(file) };
   if (!(await exists(to.folder)))
     throw new CommandFailure(`the folder ${to.folder} does not exist. Create it first.`);
+  async function* fileOf(part: SnapshotPart): AsyncGenerator<Uint8Array> {
+    yield* partAsFile(await storedPart(dataDir, record, part));
+  }
   try {
-    return await exportSnapshot(
-      nodeDisk,
-      (group, revision) => partFile(dataDir, record.snapshotId, group, revision),
-      record,
-      to,
-    );
+    return await exportSnapshot(nodeDisk, fileOf, record, to);
   } catch (error) {
     await rm(file, { force: true });
     throw error;

@@ -27,7 +27,9 @@ import {
   FolderInUse,
   ForeignFolder,
   type FolderLock,
+  type StateMemory,
   IdentityFile,
+  RocksCheckpoints,
   RocksStateStores,
   UnknownFolderFormat,
   WriteHung,
@@ -42,6 +44,7 @@ import type { Lifecycle } from '../process/lifecycle';
 import type { Shards } from '../shards/shards';
 import { Ballast } from './ballast';
 import { prepareDataFolder } from './data-folder';
+import { canLinkStates } from './hard-links';
 import { Quarantine, quarantineName } from './quarantine';
 
 /** The open files of a node. A running node closes its log and states itself, after it has flushed them. */
@@ -121,7 +124,7 @@ export class Storage {
   }
 
   async openData(identity: NodeIdentity): Promise<NodeData> {
-    const { config, metrics, logger, shards } = this.context;
+    const { config, metrics, logger } = this.context;
     this.identity = identity;
     await this.ballast.adjust();
     await this.identities.claimFolders(identity);
@@ -172,7 +175,19 @@ export class Storage {
         workingBytes: stores.workingBytes(),
       });
     }, CHECK_SPACE_MS).unref();
+    return { log, stores, scratch, snapshots: await this.openSnapshots(memory) };
+  }
+
+  private async openSnapshots(memory: StateMemory): Promise<Archive> {
+    const { config, logger, shards } = this.context;
+    const statesFolder = join(config.dataDir, 'groups');
+    const canLink = await canLinkStates(config.dataDir);
+    if (!canLink)
+      logger.info('the folder snapshots cannot have hard links to the states; each snapshot writes all rows');
     const snapshots = await openArchive({
+      checkpoints: new RocksCheckpoints({ statesFolder, memory, keptBytes: () => this.keptBytes() }),
+      // A checkpoint would copy all files while its group applies nothing.
+      leastStateBytes: canLink ? undefined : Infinity,
       dir: join(config.dataDir, 'snapshots'),
       disk: nodeDisk,
       // Without these parts, those of the other shards are useless. A restore rejects any that remain.
@@ -182,7 +197,7 @@ export class Storage {
     shards.handle({
       deleteSnapshots: (ids) => snapshots.retain(({ snapshotId }) => !ids.includes(snapshotId)),
     });
-    return { log, stores, scratch, snapshots };
+    return snapshots;
   }
 
   /** While the states need less than this, an upper bound of their needs is good enough. */

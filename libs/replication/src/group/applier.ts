@@ -28,6 +28,7 @@ export class Applier {
   private run: Generator<Pause, AppliedRun, void> | undefined;
   private lacksRoom = false;
   private isHeld = false;
+  private checkpoints = 0;
   private isWithdrawing = false;
 
   constructor(private readonly options: ApplierOptions) {}
@@ -55,12 +56,21 @@ export class Applier {
     this.options.onWork();
   }
 
+  /** Applies nothing until a checkpoint of the state is complete. {@link resume} doesn't end this. */
+  holdDuring<Result>(checkpoint: Promise<Result>): Promise<Result> {
+    this.checkpoints++;
+    return checkpoint.finally(() => {
+      this.checkpoints--;
+      this.options.onWork();
+    });
+  }
+
   /**
    * Applies queued entries in one write to the state. Expensive commands take several turns: the result says whether
    * this one was used up. If the disk is full, the next tick tries again.
    */
   step(): boolean {
-    if (this.isHeld || this.isWithdrawing || this.queue.length === 0) return false;
+    if (this.isHeld || this.checkpoints > 0 || this.isWithdrawing || this.queue.length === 0) return false;
     try {
       return this.continueRun();
     } catch (error) {

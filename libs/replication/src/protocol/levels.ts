@@ -58,3 +58,5 @@ export const STAYS_LEVEL = 10;
 export const EARLY_ROUNDS_LEVEL = 10;
 /** Nodes serve the pages of states and of moving namespaces as downloads. */
 export const DOWNLOADS_LEVEL = 10;
+/** Nodes report parts of snapshots before these have a digest. Older ones would take that for a different state. */
+export const CHECKPOINTS_LEVEL = 10;

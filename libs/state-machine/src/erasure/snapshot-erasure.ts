@@ -52,6 +52,17 @@ export class NamespaceInSnapshot extends RowsOfNamespace {
     super(name);
   }
 
+  /** Learns from the few tables that {@link learn} needs, instead of all rows. Yields after each bounded step. */
+  *search(state: StateReader): Generator<void, void> {
+    let rows = 0;
+    for (const table of [Table.namespaceNames, Table.ownerships, Table.erasures, Table.drafts]) {
+      for (const [key, value] of state.scan(prefixRange(Uint8Array.of(table)))) {
+        this.learn(key, value);
+        if (++rows % STEP.limit === 0) yield;
+      }
+    }
+  }
+
   override learn(key: Uint8Array, value: Uint8Array): void {
     super.learn(key, value);
     if (key[0] === Table.ownerships && decodeUtf8(key, 1) === this.name)

@@ -14,6 +14,7 @@ import { type Archive, DEFLATE_OPTIONS, openArchive } from '#snapshots';
 import { type Log, openLog } from '#wal';
 import { MemoryStateStores } from '../memory-state-store';
 import { SILENT_WATCH_OBSERVER } from '../silent-observer';
+import { SimCheckpoints } from '../sim-checkpoints';
 import { SimClock } from '../sim-clock';
 import { SimDisk } from '../sim-disk';
 import { sha256 } from '../state-replay';
@@ -61,6 +62,8 @@ export class LoneNode {
   private readonly network: Network;
   /** Applies from the next start on. */
   snapshotPolicy: SnapshotPolicy;
+  /** Whether states of any size become checkpoints. Applies from the next start on. */
+  hasCheckpoints = false;
   private life = new Life('first', 1);
   private clock = new SimClock();
   private lives = 0;
@@ -130,7 +133,11 @@ export class LoneNode {
     const monotonicMs = (): number => clock.monotonicMs();
     const options = { ...LIMITS_OF_A_RUN.log, segmentBytes, dir: LOG_FOLDER, disk, onFatal, monotonicMs };
     const log = await openLog(options);
+    const checkpoints = this.hasCheckpoints ? new SimCheckpoints(disk) : undefined;
+    this.stores.checkpoints = checkpoints;
     const archive = await openArchive({
+      checkpoints,
+      leastStateBytes: 0,
       dir: SNAPSHOT_FOLDER,
       disk,
       compression: { deflate: (bytes) => Promise.resolve(deflateRawSync(bytes, DEFLATE_OPTIONS)) },

@@ -3,8 +3,14 @@
  * Method: a real node over a simulated disk, whose snapshots are read back.
  */
 import { type Command, commitSeq, type ErasureFilter, type ErasureStatus, type Operation } from '#contracts';
-import { DEFAULT_GROUP, NO_SETTINGS, type NamespaceSettings, type SnapshotRecord } from '#replication';
-import { partName } from '#snapshots';
+import {
+  DEFAULT_GROUP,
+  isComplete,
+  NO_SETTINGS,
+  type NamespaceSettings,
+  type SnapshotRecord,
+} from '#replication';
+import { storedName } from '#snapshots';
 import { sha256 } from '../state-replay';
 import { LoneNode, SNAPSHOT_FOLDER, type NodeRun } from './lone-node';
 
@@ -76,7 +82,8 @@ async function textOf(records: readonly SnapshotRecord[]): Promise<string> {
   let text = '';
   const add = (bytes: Uint8Array) => Promise.resolve(void (text += Buffer.from(bytes).toString('latin1')));
   for (const { snapshotId, parts } of records)
-    for (const part of parts) expect(await run.archive.read(snapshotId, part, sha256, add)).toBe(true);
+    for (const part of parts)
+      expect(await drive(run.archive.read(snapshotId, part, sha256, add))).toBe('intact');
   return text;
 }
 
@@ -92,14 +99,16 @@ async function expectErased(): Promise<void> {
   expect(host.warnings).toEqual([]);
 }
 
-beforeEach(async () => {
+async function begin(hasCheckpoints: boolean): Promise<void> {
   host = new LoneNode(SEED, 4_096, { snapshotPolicy: { intervalMs: 0, keep: 1, logBytes: 1e9 } });
+  host.hasCheckpoints = hasCheckpoints;
   run = await drive(host.boot());
   await put(OTHER, 'balance');
   for (const user of [SECRET, KEPT]) await put(NS, user);
   taken = await drive(run.node.engine.snapshots.take('auto'));
   await put(OTHER, 'later');
-});
+  expect(taken.parts[1]?.checkpoint !== undefined).toBe(hasCheckpoints);
+}
 
 test.each<[string, () => Promise<unknown>]>([
   ['a pin of a name that was never written', () => configure('new', { regions: ['local'] })],
@@ -115,12 +124,51 @@ test.each<[string, () => Promise<unknown>]>([
     },
   ],
 ])('%s keeps the snapshot and the log after it', async (_, request) => {
+  await begin(false);
   await request();
   expect(run.archive.records()).toEqual([taken]);
   expect(floor()).toBeLessThanOrEqual(taken.parts[1]!.index);
 });
 
-describe('an erasure', () => {
+describe('a checkpoint', () => {
+  const verified = (at: number) =>
+    until(() => Promise.resolve(run.archive.records().at(at)?.parts[1]?.digest || undefined));
+  beforeEach(() => begin(true));
+
+  test('keeps its digest and the log after it, if an erasure changes none of its rows', async () => {
+    const digest = await verified(0);
+    await receiptOf(await start({ prefix: 'nobody' }));
+    expect(floor()).toBeLessThanOrEqual(taken.parts[1]!.index);
+    await put(NS, 'newcomer');
+    await receiptOf(await start({ prefix: 'newcomer' }));
+    const part = run.archive.records()[0]?.parts[1];
+    expect(part).toMatchObject({ digest, checkpoint: { generation: 1 } });
+    expect(part?.revision).toBeUndefined();
+  });
+
+  test('is written once for an erasure, and the base not at all', async () => {
+    await receiptOf(await start({ tags: { user: SECRET } }));
+    expect(run.archive.records().map(({ parts }) => parts[1]?.checkpoint?.generation)).toEqual([1, 0]);
+  });
+
+  test('is verified after a restart, and displaces no other snapshot if it is corrupt', async () => {
+    await verified(0);
+    const { snapshotId, parts } = await drive(run.node.engine.snapshots.take('auto'));
+    await host.crash(false);
+    host.disk.corrupt(`${SNAPSHOT_FOLDER}/${storedName(snapshotId, parts[1]!)}`, 60, 0x20);
+    run = await drive(host.boot());
+    await until(() => Promise.resolve(run.archive.records().at(-1)?.parts[1]?.isCorrupt));
+    expect(run.archive.records().map(isComplete)).toEqual([true, false]);
+  });
+
+  test('is not corrupt if it is deleted during a read', async () => {
+    const deleteAll = () => run.archive.retain(() => false);
+    expect(await drive(run.archive.read(taken.snapshotId, taken.parts[1]!, sha256, deleteAll))).toBe('gone');
+  });
+});
+
+describe.each(['rows', 'checkpoints'])('an erasure in %s', (form) => {
+  beforeEach(() => begin(form === 'checkpoints'));
   const filter = { tags: { user: SECRET } };
 
   test('rewrites the snapshot, and reports the moments that it costs', async () => {
@@ -198,7 +246,7 @@ describe('an erasure', () => {
 
   test('deletes only a part that is corrupt', async () => {
     const { snapshotId, createdMs } = taken;
-    host.disk.corrupt(`${SNAPSHOT_FOLDER}/${partName(snapshotId, DEFAULT_GROUP)}`, 60, 0x20);
+    host.disk.corrupt(`${SNAPSHOT_FOLDER}/${storedName(snapshotId, taken.parts[1]!)}`, 60, 0x20);
     const { givenUp } = await receiptOf(await start(filter));
     expect(givenUp?.[0]).toEqual({
       kind: 'snapshot',

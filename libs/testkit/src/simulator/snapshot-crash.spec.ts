@@ -6,7 +6,7 @@ import {
   type SnapshotRecord,
   type StateStore,
 } from '#replication';
-import { partName, readPart } from '#snapshots';
+import { storedName } from '#snapshots';
 import { openDump, rowsOfPiece } from '#state-machine';
 import { MemoryStateStore } from '../memory-state-store';
 import { sha256 } from '../state-replay';
@@ -102,7 +102,7 @@ function valueOf(json: Uint8Array): readonly [id: string, value: number] {
  * Checks that listed snapshots are complete, acknowledged ones are listed, and those that no trim affected can be
  * rolled forward to the current state.
  */
-async function expectSnapshots(host: LoneNode, run: NodeRun, promised: Promised): Promise<void> {
+async function expectSnapshots(run: NodeRun, promised: Promised): Promise<void> {
   const listed = run.archive.records();
   const ids = listed.map(({ snapshotId }) => snapshotId);
   expect(ids).toEqual(expect.arrayContaining(promised.snapshots.map(({ snapshotId }) => snapshotId)));
@@ -112,11 +112,9 @@ async function expectSnapshots(host: LoneNode, run: NodeRun, promised: Promised)
     expect(parts.map(({ group }) => group)).toEqual([META_GROUP, DEFAULT_GROUP]);
     for (const part of parts) {
       const store = new MemoryStateStore();
-      const path = `${SNAPSHOT_FOLDER}/${partName(snapshotId, part.group)}`;
-      const onPiece = (bytes: Uint8Array): void =>
-        store.write({ puts: [...rowsOfPiece(bytes)], deletes: [] });
-      const read = await readPart({ disk: host.disk, path, digest: sha256, onPiece });
-      expect([read.snapshotId, read.part.digest, read.bytes]).toEqual([snapshotId, part.digest, part.bytes]);
+      const onPiece = (bytes: Uint8Array) =>
+        Promise.resolve(store.write({ puts: [...rowsOfPiece(bytes)], deletes: [] }));
+      expect(await run.archive.read(snapshotId, part, sha256, onPiece)).toBe('intact');
       if (part.group !== DEFAULT_GROUP || part.index < oldestKept) continue;
       await rollForward({
         store,
@@ -137,7 +135,7 @@ async function expectSnapshots(host: LoneNode, run: NodeRun, promised: Promised)
 async function expectNothingElse(host: LoneNode, { archive }: NodeRun): Promise<void> {
   const names = archive
     .records()
-    .flatMap(({ snapshotId, parts }) => parts.map(({ group }) => partName(snapshotId, group)));
+    .flatMap(({ snapshotId, parts }) => parts.map((part) => storedName(snapshotId, part)));
   const stray = (): readonly string[] =>
     host.disk.list(SNAPSHOT_FOLDER).filter((name) => name !== 'MANIFEST' && !names.includes(name));
   if (stray().length > 0) {
@@ -172,6 +170,7 @@ const segmentsOf = (host: LoneNode): number =>
  */
 test('a node recovers from an interruption after every disk operation of snapshots and trims', async () => {
   const whole = new LoneNode(SEED, SEGMENT_BYTES);
+  whole.hasCheckpoints = true;
   const first = await whole.drive(whole.boot());
   const begun = whole.disk.history.length;
   const removed = await whole.drive(workload(first as NodeRun, new Promised()));
@@ -190,6 +189,8 @@ test('a node recovers from an interruption after every disk operation of snapsho
 
 async function cutOff(operations: number, fate: number): Promise<void> {
   const host = new LoneNode(SEED + operations * FATES + fate, SEGMENT_BYTES);
+  // The part of the meta group is still a file of rows.
+  host.hasCheckpoints = true;
   const promised = new Promised();
   const run = await host.drive(host.boot());
   await host.drive(workload(run as NodeRun, promised), operations);
@@ -204,7 +205,7 @@ async function cutOff(operations: number, fate: number): Promise<void> {
   if (found === undefined || !promised.matches(found)) {
     throw new Error(`found ${text(found ?? new Map())}, acknowledged ${text(promised.objects)}`);
   }
-  await host.drive(expectSnapshots(host, again, promised));
+  await host.drive(expectSnapshots(again, promised));
   await expectNormalWork(host, again, promised);
 }
 
@@ -220,6 +221,6 @@ async function expectNormalWork(host: LoneNode, run: NodeRun, promised: Promised
   expect(segmentsOf(host)).toBeLessThanOrEqual(3);
   const floor = run.log.state(DEFAULT_GROUP)?.floorIndex;
   expect(floor).toBe(record.parts.find(({ group }) => group === DEFAULT_GROUP)?.index);
-  await host.drive(expectSnapshots(host, run, promised));
+  await host.drive(expectSnapshots(run, promised));
   await expectNothingElse(host, run);
 }

@@ -11,12 +11,13 @@ export class SnapshotGroupView {
   @ApiProperty({ type: 'integer', example: 30, description: 'Latest commit position in the snapshot' })
   commit_seq!: number;
 
-  @ApiProperty({ type: 'integer', example: 65_536, description: 'Size of its file' })
+  @ApiProperty({ type: 'integer', example: 65_536, description: 'Size of its files, including shared ones' })
   bytes!: number;
 
   @ApiProperty({
     example: '2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae',
-    description: 'Digest over all key-value rows; identical on every replica',
+    description:
+      'Digest over all key-value rows; identical on every replica. Empty until the node has read a checkpoint in the background',
   })
   digest!: string;
 }
@@ -42,7 +43,11 @@ export class SnapshotView {
 
 /** A snapshot that this node can be restored from. */
 export class HeldSnapshotView extends SnapshotView {
-  @ApiProperty({ type: 'integer', example: 65_536, description: 'Total size of its files' })
+  @ApiProperty({
+    type: 'integer',
+    example: 65_536,
+    description: 'Total size of its files, including shared ones',
+  })
   bytes!: number;
 
   @ApiProperty({

@@ -8,7 +8,7 @@ import {
 } from '#state-machine';
 import type { BackupPort } from '../snapshots/backup-port';
 import type { NodeSnapshots } from '../snapshots/node-snapshots';
-import type { Removal } from '../snapshots/snapshot-rewriter';
+import type { Removal } from '../snapshots/part-rewrite';
 import type { Directory } from '../../cluster/directory';
 import type { Scrubbing } from '../../cluster/documents';
 import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-status';
@@ -25,7 +25,7 @@ export interface DataEraserOptions extends StateRewriterOptions {
   readonly directory: Directory;
   readonly log: LogStore;
   readonly time: NodeTime;
-  readonly snapshots: Pick<NodeSnapshots, 'remove' | 'lostByCut' | 'trimmableTo'>;
+  readonly snapshots: Pick<NodeSnapshots, 'rewriter' | 'lostByCut' | 'trimmableTo'>;
   readonly backups: BackupPort | undefined;
   readonly derived: DerivedData | undefined;
   /** Whether a replica is being deleted. Its leftovers in the log are purged only after that. */
@@ -41,7 +41,8 @@ interface NamedScrubbing extends Scrubbing {
 
 /** The progress of a scrubbing or a round. The work has to wait several times, and must not start again each time. */
 interface Progress {
-  step: 'snapshots' | 'files' | 'backups' | 'done';
+  readonly replica: Replica | undefined;
+  step: 'copies' | 'log' | 'backups' | 'done';
   readonly givenUp: GivenUp[];
 }
 
@@ -55,15 +56,13 @@ const REPORTED_ROUNDS = 16;
 
 /**
  * Erases from this node's disk the data that groups have deleted from their states: namespaces whose pin excludes this
- * region, and the objects of erasures. Named snapshots are rewritten without it, the state is copied, and the log is cut
+ * region, and the objects of erasures. The state is copied, named snapshots are rewritten without it, and the log is cut
  * and its remaining entries are written again. The records of removed replicas are erased from the log, too.
  *
  * The progress is only kept in memory. After a restart the node repeats the work if a namespace or an erasure still waits
  * for it.
  */
 export class DataEraser {
-  /** Whether a log can't be cut, because no snapshot is new enough to be rolled forward afterwards. */
-  awaitsSnapshot = false;
   /** Set when a leader waits for this node to confirm an erasure, perhaps of a group without a replica here. */
   isConfirming = false;
   private readonly states: StateRewriter;
@@ -71,7 +70,8 @@ export class DataEraser {
   private readonly rounds = new WeakMap<Replica, Progress & { readonly index: LogIndex }>();
   private readonly erased = new WeakMap<Replica, Erased>();
   private losses: readonly RoundLoss[] = [];
-  private readonly awaiting = new Set<GroupId>();
+  /** The entry behind which each group's log is to be cut. */
+  private readonly cuts = new Map<GroupId, LogIndex>();
   private run: Promise<void> | undefined;
   private stopped = false;
 
@@ -79,11 +79,20 @@ export class DataEraser {
     this.states = new StateRewriter(options);
   }
 
+  /** Whether a log can't be cut, because no snapshot is new enough to be rolled forward afterwards. */
+  get awaitsSnapshot(): boolean {
+    const { driver, snapshots } = this.options;
+    return [...this.cuts].some(
+      ([group, to]) => driver.get(group) !== undefined && snapshots.lostByCut(group, to) === undefined,
+    );
+  }
+
   /** Starts the due work, unless some is under way. */
   tick(): void {
     if (this.run !== undefined || this.stopped) return;
-    const works = [...this.dueScrubbings(), ...this.dueRounds(), ...this.duePurge()];
-    if (works.length === 0) this.awaitsSnapshot = false;
+    const works = [...this.dueScrubbings(), ...this.dueRounds(), ...this.dueStrays(), ...this.duePurge()];
+    this.isConfirming = false;
+    if (works.length === 0) this.cuts.clear();
     else this.run = this.runAll(works).finally(() => (this.run = undefined));
   }
 
@@ -109,7 +118,6 @@ export class DataEraser {
 
   /** A group that waits or fails doesn't delay the others. */
   private async runAll(works: readonly (() => Promise<unknown>)[]): Promise<void> {
-    this.awaiting.clear();
     for (const work of works) {
       if (this.stopped) return;
       await work().catch((error: unknown) => {
@@ -118,7 +126,6 @@ export class DataEraser {
           this.options.onWarning('erasing moved or deleted data failed; retrying', error as Error);
       });
     }
-    this.awaitsSnapshot = this.awaiting.size > 0;
   }
 
   private *dueScrubbings(): Generator<() => Promise<void>> {
@@ -160,10 +167,15 @@ export class DataEraser {
     }
   }
 
+  private *dueStrays(): Generator<() => Promise<unknown>> {
+    const { snapshots, isGivingUp } = this.options;
+    const groups = this.isConfirming && !isGivingUp() ? snapshots.rewriter.strayGroups : [];
+    if (groups.length > 0) yield () => snapshots.rewriter.remove([], groups);
+  }
+
   private *duePurge(): Generator<() => Promise<boolean>> {
     const { directory, log, isGivingUp } = this.options;
     const isWaitedFor = directory.unsettled().next().done !== true || this.isConfirming;
-    this.isConfirming = false;
     if ((log.holdsForgotten || (log.holdsAside && isWaitedFor)) && !isGivingUp()) yield () => log.purge();
   }
 
@@ -174,18 +186,22 @@ export class DataEraser {
     due: readonly NamedScrubbing[],
   ): Promise<void> {
     const { backups } = this.options;
-    const progress = this.scrubbings.get(due[0]?.key ?? '') ?? { step: 'snapshots', givenUp: [] };
+    const to = lastIndexOf(due);
+    const known = this.scrubbings.get(due[0]?.key ?? '');
+    // A replica that was opened in the meantime has other files.
+    const progress: Progress =
+      known && known.replica === replica ? known : { replica, step: 'copies', givenUp: known?.givenUp ?? [] };
     for (const { key } of due) this.scrubbings.set(key, progress);
-    if (progress.step === 'snapshots') {
+    if (progress.step === 'copies') {
       const removals = due.map(({ ns, index, keepsObjects }): Removal => ({
         ns,
         of: keepsObjects ? 'filters' : 'namespace',
         mayBeIn: (part) => part.group === group && part.index < index,
       }));
-      if (!(await this.removeCopies(removals, progress))) return;
-      progress.step = 'files';
+      if (replica !== undefined && !(await this.rewriteState(replica, to))) return;
+      if (!(await this.removeCopies(group, removals, progress))) return;
     }
-    if (replica !== undefined && !(await this.replaceFiles(replica, lastIndexOf(due), progress))) return;
+    if (replica !== undefined && !(await this.cutLog(replica, to, progress))) return;
     const leaving = due.filter(({ keepsBackups }) => keepsBackups !== true);
     if (!leaving.every(({ ns, index }) => backups?.removeNamespace(group, ns, index) ?? true)) return;
     progress.step = 'done';
@@ -201,40 +217,51 @@ export class DataEraser {
     const progress =
       known?.index === index
         ? known
-        : { index, step: 'snapshots' as Progress['step'], givenUp: [] as GivenUp[] };
+        : { index, replica, step: 'copies' as Progress['step'], givenUp: [] as GivenUp[] };
     this.rounds.set(replica, progress);
     // The log then only has filters, which are not worth the restore points of other namespaces.
     const isEmpty = since === NOTHING_ERASED;
-    if (progress.step === 'snapshots') {
-      if (!isEmpty && !(await this.removeCopies(removalsOf(replica, round), progress))) return;
-      progress.step = 'files';
+    if (progress.step === 'copies') {
+      const removals = isEmpty ? [] : removalsOf(replica, round);
+      if (!(await this.rewriteState(replica, index))) return;
+      if (!(await this.removeCopies(group, removals, progress))) return;
     }
     const keepsLog = isEmpty && (snapshots.trimmableTo(group) ?? index) < index;
-    const isDone = keepsLog
-      ? this.states.rewriteThrough(replica, index)
-      : this.replaceFiles(replica, index, progress);
-    if (!(await isDone)) return;
+    if (!keepsLog && !(await this.cutLog(replica, index, progress))) return;
     this.erased.set(replica, { ...this.erasedOf(replica), erasedTo: index });
     const { givenUp } = progress;
     if (givenUp.length > 0)
       this.losses = [...this.losses, { group, round: number, givenUp }].slice(-REPORTED_ROUNDS);
   }
 
-  /** Returns whether the derived files and the named snapshots are free of the data. */
-  private async removeCopies(removals: readonly Removal[], progress: Progress): Promise<boolean> {
+  /** Comes first: until then, each new checkpoint has the data, and the value files can't be wiped. */
+  private rewriteState(replica: Replica, to: LogIndex): Promise<boolean> {
+    return this.options.snapshots.rewriter.withRoom(() => this.states.rewriteThrough(replica, to));
+  }
+
+  /** Returns whether the derived files, the named snapshots and the value files are free of the data. */
+  private async removeCopies(
+    group: GroupId,
+    removals: readonly Removal[],
+    progress: Progress,
+  ): Promise<boolean> {
     const { derived, snapshots } = this.options;
-    if (derived !== undefined && !(await derived.purge(removals.map(({ ns }) => ns)))) return false;
-    progress.givenUp.push(...(await snapshots.remove(removals)));
+    const namespaces = removals.map(({ ns }) => ns);
+    if (namespaces.length > 0 && derived !== undefined && !(await derived.purge(namespaces))) return false;
+    progress.givenUp.push(...(await snapshots.rewriter.remove(removals, [group])));
+    progress.step = 'log';
     return true;
   }
 
-  /** Returns whether the state and the log no longer contain anything that was removed by this entry. */
-  private async replaceFiles(replica: Replica, to: LogIndex, progress: Progress): Promise<boolean> {
-    const { log, snapshots, backups, time, onGivenUp } = this.options;
+  /** Returns whether the log no longer contains anything that was removed by this entry. */
+  private async cutLog(replica: Replica, to: LogIndex, progress: Progress): Promise<boolean> {
+    const { driver, log, snapshots, backups, time, onGivenUp } = this.options;
     const { group } = replica;
     if (progress.step === 'backups') return true;
-    if (snapshots.lostByCut(group, to) === undefined) this.awaiting.add(group);
-    if (this.awaiting.has(group) || !(await this.states.rewriteThrough(replica, to))) return false;
+    this.cuts.set(group, to);
+    if (snapshots.lostByCut(group, to) === undefined) return false;
+    this.cuts.delete(group);
+    if (this.stopped || driver.get(group) !== replica) return false;
     if (to > (log.state(group)?.floorIndex ?? 0) && log.term(group, to) !== undefined) {
       const saved = backups?.saveLog(group, to);
       const lost = snapshots.lostByCut(group, to);
@@ -258,16 +285,19 @@ function lastIndexOf(scrubbings: readonly Scrubbing[]): LogIndex {
 
 /** The objects have left the snapshots before the round, but snapshots from the time of an erasure have its filter. */
 function removalsOf({ store, group }: Replica, { number, index, since }: ErasureRound): readonly Removal[] {
-  return pendingErasures(store)
-    .filter(({ erasure }) => erasure.phase === 'files' && erasure.round === number)
-    .map(({ ns, erasure, isEmpty }) => {
-      // An older release has dropped the filter without rewriting the snapshots, so the objects can't be found.
-      const isUnknown = erasure.snapshots === undefined && !isEmpty;
-      return {
-        ns,
-        of: isUnknown ? 'namespace' : 'filters',
-        mayBeIn: (part) =>
-          part.group === group && part.index < index && part.commitSeq >= (isUnknown ? since : erasure.id),
-      };
-    });
+  const removals = new Map<string, Pick<Removal, 'ns' | 'of'> & { readonly fromSeq: number }>();
+  for (const { ns, erasure, isEmpty } of pendingErasures(store)) {
+    if (erasure.phase !== 'files' || erasure.round !== number) continue;
+    // An older release has dropped the filter without rewriting the snapshots, so the objects can't be found.
+    const isUnknown = erasure.snapshots === undefined && !isEmpty;
+    const of = isUnknown ? 'namespace' : 'filters';
+    const key = `${of} ${ns}`;
+    const fromSeq = Math.min(isUnknown ? since : erasure.id, removals.get(key)?.fromSeq ?? Infinity);
+    removals.set(key, { ns, of, fromSeq });
+  }
+  return [...removals.values()].map(({ ns, of, fromSeq }) => ({
+    ns,
+    of,
+    mayBeIn: (part) => part.group === group && part.index < index && part.commitSeq >= fromSeq,
+  }));
 }

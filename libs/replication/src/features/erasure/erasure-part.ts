@@ -60,7 +60,10 @@ export function erasurePart(
     isGivingUp: () => host.isGivingUp,
     onGivenUp: (givenUp) => observer.restorePointsChanged?.(GIVEN_UP[givenUp.kind], givenUp),
   });
-  const snapshots = new SnapshotErasures({ ...context, remove: (removals) => stored.remove(removals) });
+  const snapshots = new SnapshotErasures({
+    ...context,
+    remove: (removals) => stored.rewriter.remove(removals),
+  });
   const erasures = new Erasures({
     ...context,
     roundsPerDay: erasureRoundsPerDay,
@@ -90,13 +93,15 @@ export function erasurePart(
       return eraser.stop();
     },
     status: (request) => {
-      if (request[0] === FOR_ERASURE[0]) eraser.isConfirming = true;
+      const isForErasure = request[0] === FOR_ERASURE[0];
+      if (isForErasure) eraser.isConfirming = true;
       return {
         ...eraser.report(),
         forgetting:
           host.isGivingUp ||
           leftovers.mayExist ||
           context.damaged.size > 0 ||
+          (isForErasure && stored.rewriter.strayGroups.length > 0) ||
           log.holdsForgotten ||
           log.holdsAside,
         awaitsSnapshot: eraser.awaitsSnapshot && !stored.isWriting,

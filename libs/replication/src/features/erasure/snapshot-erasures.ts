@@ -4,9 +4,9 @@ import {
   type ErasureMark,
   type ErasureSelection,
   hasMatchingWrite,
-  readErasures,
   readMarks,
   readNamespace,
+  readPendingErasure,
 } from '#state-machine';
 import type { RegionPolicy } from '../../cluster/region-policy';
 import { isNoRoom } from '../../disk/no-room';
@@ -14,7 +14,7 @@ import type { Driver } from '../../group/driver';
 import type { Clock, LogStore, Network } from '../../ports';
 import { decodeBody, encodeBody } from '../../protocol/json-bodies';
 import { PeerKind } from '../../protocol/peer-kinds';
-import type { ErasureSource, Removal } from '../snapshots/snapshot-rewriter';
+import type { ErasureSource, Removal } from '../snapshots/part-rewrite';
 import type { FilterRequest, FilterResponse, RewriteRequest, RewriteResponse } from './erasure-messages';
 
 export interface SnapshotErasuresOptions {
@@ -45,6 +45,7 @@ const TIMEOUT_MS = 2_000;
 const RETRY_MS = 5_000;
 /** The disk account reports a wait only while it is repeated. */
 const ROOM_RETRY_MS = 2_000;
+const FILTERS_AT_ONCE = 32;
 const MARKS_PER_PAGE = 2_048;
 const LOG_PAGE_BYTES = 262_144;
 
@@ -95,7 +96,7 @@ export class SnapshotErasures {
       ? this.options.driver.get(group)?.store
       : undefined;
     const number = store && readNamespace(store, ns)?.number;
-    const erasure = store && number !== undefined && readErasures(store, number).find((one) => one.id === id);
+    const erasure = store && number !== undefined && readPendingErasure(store, number, id);
     if (!erasure || !awaitsSnapshots(erasure))
       throw new StateError('not_ready', 'This node has no such erasure.');
     const response: FilterResponse =
@@ -171,10 +172,15 @@ export class SnapshotErasures {
         filter: 'object',
         marks: 'object',
       });
+    const readSelection = async (id: number): Promise<ErasureSelection> => ({
+      id,
+      filter: (await read({ ...place, id })).filter,
+    });
+    const selections: ErasureSelection[] = [];
     return {
       selections: async (): Promise<readonly ErasureSelection[]> => {
-        const selections: ErasureSelection[] = [];
-        for (const id of ids) selections.push({ id, filter: (await read({ ...place, id })).filter });
+        for (let at = selections.length; at < ids.length; at += FILTERS_AT_ONCE)
+          selections.push(...(await Promise.all(ids.slice(at, at + FILTERS_AT_ONCE).map(readSelection))));
         return selections;
       },
       marks: async (after): Promise<readonly ErasureMark[]> =>
@@ -184,7 +190,7 @@ export class SnapshotErasures {
 
   private async send(to: MemberId, kind: PeerKind, body: Uint8Array): Promise<Uint8Array> {
     const { member, network } = this.options;
-    if (to !== member) return network.request(to, kind, body, { timeoutMs: TIMEOUT_MS });
+    if (to !== member) return network.request(to, kind, body, { timeoutMs: TIMEOUT_MS, lane: 'bulk' });
     return kind === PeerKind.rewriteSnapshots
       ? this.answerRewrite(member, body)
       : this.answerFilter(member, body);

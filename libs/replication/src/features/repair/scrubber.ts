@@ -1,5 +1,7 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from '../snapshots/archive';
+import { corruptPart } from '../snapshots/checkpoint-verifier';
+import { awaitsDigest } from '../snapshots/snapshot-gaps';
 import type { SnapshotOperations } from '../snapshots/snapshot-operations';
 
 export interface ScrubberOptions extends NodeContext {
@@ -79,20 +81,15 @@ export class Scrubber {
 
   private async verifyPart({ snapshotId }: SnapshotRecord, part: SnapshotPart): Promise<void> {
     const { archive, digest, onCorruption } = this.options;
-    if (this.corruptParts.has(part)) return;
+    if (this.corruptParts.has(part) || awaitsDigest(part)) return;
     let bytes = 0;
-    const isIntact = await archive.read(snapshotId, part, digest, async ({ length }) => {
+    const verdict = await archive.read(snapshotId, part, digest, async ({ length }) => {
       for (bytes += length; bytes >= STEP_BYTES; bytes -= STEP_BYTES) await this.pause();
     });
-    const records = archive.records();
-    // The part may have been deleted or rewritten since the pass began.
-    if (isIntact || !records.some(({ parts }) => parts.includes(part))) return;
-    this.corruptParts.add(part);
-    this.needsSnapshot ||= records.at(-1)?.snapshotId === snapshotId;
-    if (!part.isOutvoted)
-      onCorruption(
-        new Error(`group ${part.group} of the snapshot ${snapshotId} is corrupt, and can't be restored`),
-      );
+    if (verdict !== 'corrupt') return;
+    this.corruptParts.add(archive.current(snapshotId, part) ?? part);
+    this.needsSnapshot ||= archive.records().at(-1)?.snapshotId === snapshotId;
+    if (!part.isOutvoted && !part.isCorrupt) onCorruption(corruptPart(snapshotId, part.group));
   }
 
   private async paced<Result>(steps: Generator<void, Result, void> | undefined): Promise<Result | undefined> {

@@ -44,7 +44,8 @@ export class Gathering {
     return !this.awaitsOutcome && [...this.held].every(isDecided);
   }
 
+  /** Size of the finished files of rows. */
   get writtenBytes(): number {
-    return this.parts.reduce((sum, { bytes }) => sum + bytes, 0);
+    return this.parts.reduce((sum, { bytes, checkpoint }) => sum + (checkpoint ? 0 : bytes), 0);
   }
 }

@@ -9,14 +9,15 @@ import {
 import { readApplied, StatePieces, type Digest } from '#state-machine';
 import type { NodeIdentity } from '../../cluster/identity';
 import { isNoRoom } from '../../disk/no-room';
-import type { Clock } from '../../ports';
+import { type Clock, StateDiskFull } from '../../ports';
 import type { Replica } from '../../group/replica';
 import { StateCorruption } from '../../group/state-corruption';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
+import type { CheckpointTaker } from './checkpoint-taker';
 import { Gathering } from './gathering';
 import type { HoldPoints } from './log-hold';
 import { PartQueue } from './part-queue';
-import { describeGaps, gapsOf, isComplete } from './snapshot-gaps';
+import { awaitsDigest, describeGaps, gapsOf, isComplete } from './snapshot-gaps';
 import type { SnapshotRoom } from './snapshot-room';
 
 /** Receives the results of named snapshots. */
@@ -29,6 +30,8 @@ export interface SnapshotObserver {
   logHeld(isHeld: boolean): void;
   /** A snapshot is incomplete, or was deleted or rewritten. */
   changed(what: string, fields: object): void;
+  /** A part has failed its verification. */
+  corrupt(error: Error): void;
   warning(what: string, error: Error): void;
 }
 
@@ -46,6 +49,7 @@ export interface NamedSnapshotsOptions {
   /** Returns the other shard of this node that should hold the group, if there is one. */
   readonly shardWith: (group: GroupId) => MemberId | undefined;
   readonly room: Pick<SnapshotRoom, 'claim' | 'noteFailure'>;
+  readonly checkpoints: CheckpointTaker;
   readonly observer: SnapshotObserver;
   readonly onPublished: (record: SnapshotRecord) => void;
 }
@@ -67,8 +71,8 @@ const REMEMBERED = 32;
 
 /**
  * The named snapshots of one node. A replica that has applied the entry that names a snapshot passes its state here.
- * The state is read from a scan that is opened at that moment, while the replica continues. Once there is a part of
- * every group that the node holds, the snapshot is published as a whole.
+ * A large state becomes a checkpoint. A small one is read from a scan that is opened at that moment, while the replica
+ * continues. Once there is a part of every group that the node holds, the snapshot is published as a whole.
  *
  * Invariant: a group that can't apply that entry delays the others by at most `NAMING_MS`. The snapshot then has the
  * replica's earlier state, or lacks the group, and its record says so.
@@ -100,14 +104,19 @@ export class NamedSnapshots {
 
   /** Returns the log indexes from which the group's log can be rolled forward. */
   pointsOf(group: GroupId): HoldPoints {
-    const published = this.recordsWith(group).map((record) => indexIn(record, group));
-    const coming = [...this.gathered.values()].map(({ taken }) => taken.get(group));
-    return { published, coming: coming.filter((index) => index !== undefined) };
+    const records = this.recordsWith(group);
+    // If the only state is corrupt, so is its checkpoint, and the data is in the previous snapshot and its log.
+    const isUnproven = (part: SnapshotPart): boolean =>
+      part.group === group && part.checkpoint?.isDetached === true && awaitsDigest(part);
+    const proven = records.findLastIndex(({ parts }) => !parts.some(isUnproven)) + 1;
+    const indexes = records.map((record) => indexIn(record, group));
+    const taken = [...this.gathered.values()].flatMap(({ taken }) => taken.get(group) ?? []);
+    return { published: indexes.slice(0, proven), coming: [...indexes.slice(proven), ...taken] };
   }
 
   /** Whether a snapshot is being written here. One that only waits for another group may never complete. */
   get isWriting(): boolean {
-    return this.queue.isWriting;
+    return this.queue.isWriting || this.options.checkpoints.isWriting;
   }
 
   isGathering(snapshotId: string): boolean {
@@ -208,13 +217,15 @@ export class NamedSnapshots {
   async stop(): Promise<void> {
     for (const gathering of [...this.gathered.values()])
       this.fail(gathering, new Error('the node is stopping'));
-    await this.queue.stop();
+    await Promise.all([this.queue.stop(), this.options.checkpoints.settled()]);
   }
 
   /** Returns the snapshots of this cluster, except those that lack the group. */
   private recordsWith(group: GroupId): readonly SnapshotRecord[] {
     const { clusterId } = this.options.identity;
-    return this.records().filter((one) => one.clusterId === clusterId && !one.missing?.includes(group));
+    const lacksGroup = ({ missing = [], parts }: SnapshotRecord): boolean =>
+      missing.includes(group) || parts.some((part) => part.group === group && part.isCorrupt);
+    return this.records().filter((record) => record.clusterId === clusterId && !lacksGroup(record));
   }
 
   /** Returns `undefined` if the snapshot is published or has failed. */
@@ -267,34 +278,54 @@ export class NamedSnapshots {
 
   private write(
     gathering: Gathering,
-    { group, store }: Replica,
+    replica: Replica,
     position: Pick<SnapshotPart, 'index' | 'term' | 'commitSeq'>,
     moment: Pick<SnapshotPart, 'asOfMs'> = {},
   ): void {
-    const { snapshotId } = gathering.command;
-    if (this.gathered.get(snapshotId) !== gathering) return;
-    const pieces = new StatePieces(store, this.options.digest);
+    const { checkpoints, clock, digest } = this.options;
+    const { group, store } = replica;
+    const {
+      room,
+      command: { snapshotId },
+    } = gathering;
+    const hasEnded = (): boolean => this.gathered.get(snapshotId) !== gathering;
+    if (hasEnded()) return;
+    const progressed = (): void => void (gathering.progressMs = clock.monotonicMs());
+    const done = (part: SnapshotPart): void => {
+      if (!gathering.missing.has(group)) gathering.parts.push({ ...part, ...moment });
+      void this.publishIfFinished(gathering);
+    };
+    const failed = (error: Error): void => {
+      // The part may have begun its file after the others were deleted.
+      if (hasEnded()) this.discard(snapshotId);
+      else if (error instanceof StateCorruption || gathering.missing.has(group))
+        this.giveUp(gathering, group);
+      else this.fail(gathering, error);
+    };
     gathering.taken.set(group, position.index);
-    this.queue.add({
-      snapshotId,
-      group,
-      pieces,
-      room: gathering.room,
-      earlierBytes: () => gathering.writtenBytes,
-      progressed: () => (gathering.progressMs = this.options.clock.monotonicMs()),
-      done: (part) => {
-        if (!gathering.missing.has(group)) gathering.parts.push({ ...part, ...moment });
-        void this.publishIfFinished(gathering);
-      },
-      failed: (error) => {
-        // The part may have begun its file after the others were deleted.
-        if (this.gathered.get(snapshotId) !== gathering) this.discard(snapshotId);
-        else if (error instanceof StateCorruption || gathering.missing.has(group))
-          this.giveUp(gathering, group);
-        else this.fail(gathering, error);
-      },
-      ...position,
-    });
+    const isWithinWrite = moment.asOfMs !== undefined && replica.applier.isPaused;
+    if (isWithinWrite || checkpoints.formOf(replica) === 'rows') {
+      const pieces = new StatePieces(store, digest);
+      const earlierBytes = (): number => gathering.writtenBytes;
+      return this.queue.add({
+        snapshotId,
+        group,
+        pieces,
+        room,
+        earlierBytes,
+        progressed,
+        done,
+        failed,
+        ...position,
+      });
+    }
+    const continueIfWanted = (): void => {
+      if (hasEnded() || gathering.missing.has(group)) throw new Error('the part was abandoned');
+      progressed();
+    };
+    checkpoints
+      .take(replica, { snapshotId, room, progressed: continueIfWanted })
+      .then((taken) => done({ group, ...position, rows: 0, digest: '', ...taken }), failed);
   }
 
   private giveUp(gathering: Gathering, group: GroupId): void {
@@ -401,7 +432,7 @@ function indexIn({ parts }: SnapshotRecord, group: GroupId): LogIndex {
 
 function snapshotError(cause: Error): StateError {
   if (isNoRoom(cause)) return cause;
-  if ((cause as NodeJS.ErrnoException).code === 'ENOSPC') {
+  if (cause instanceof StateDiskFull || (cause as NodeJS.ErrnoException).code === 'ENOSPC') {
     return new StateError('storage_full', 'There is no room on the disk for the snapshot.', {}, { cause });
   }
   return new StateError('not_ready', `The snapshot was not taken: ${cause.message}.`, {}, { cause });

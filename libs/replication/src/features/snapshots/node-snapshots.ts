@@ -9,23 +9,20 @@ import { newestLogTimeMs } from '../../group/log-time';
 import type { Clock, LogStore, Network, StateStores } from '../../ports';
 import type { Replica } from '../../group/replica';
 import type { Routing } from '../../cluster/routing';
-import type { SnapshotArchive, SnapshotRecord } from './archive';
+import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { BackupPort } from './backup-port';
+import { CheckpointTaker, type PartForm } from './checkpoint-taker';
+import { CheckpointVerifier } from './checkpoint-verifier';
 import { LogHold } from './log-hold';
 import { LogRelease } from './log-release';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
-import { type Gaps, isComplete } from './snapshot-gaps';
+import { awaitsDigest, type Gaps } from './snapshot-gaps';
 import { SnapshotNotices } from './snapshot-notices';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
-import {
-  expiredSnapshots,
-  kindOf,
-  type SnapshotRetention,
-  snapshotsToFree,
-  yieldsToFullDisk,
-} from './snapshot-retention';
-import { type Removal, SnapshotRewriter } from './snapshot-rewriter';
+import { SnapshotPruner } from './snapshot-pruner';
+import { expiredSnapshots, kindOf, type SnapshotRetention, yieldsToFullDisk } from './snapshot-retention';
+import { SnapshotRewriter } from './snapshot-rewriter';
 import { SnapshotRoom } from './snapshot-room';
 import { SnapshotSchedule } from './snapshot-schedule';
 import { SnapshotService } from './snapshot-service';
@@ -54,6 +51,7 @@ export interface NodeSnapshotsOptions {
   readonly digest: Digest;
   readonly routing: Routing;
   readonly forwarding: Pick<Forwarding, 'submit'>;
+  readonly commandLevel: () => number;
   readonly groups: () => Iterable<GroupId>;
   readonly holders: (group: GroupId) => readonly MemberId[];
   /** Returns the other shard of this node that should hold the group, if there is one. */
@@ -84,20 +82,24 @@ const FILLED_MS = 15_000;
 export class NodeSnapshots {
   readonly operations: SnapshotOperations;
   readonly notices: SnapshotNotices;
+  readonly rewriter: SnapshotRewriter;
   private readonly room: SnapshotRoom;
   private readonly release: LogRelease;
   private readonly named: NamedSnapshots;
   private readonly peerParts: PeerParts;
   private readonly hold: LogHold;
   private readonly schedule: SnapshotSchedule;
-  private readonly rewriter: SnapshotRewriter;
+  private readonly checkpoints: CheckpointTaker;
+  private readonly verifier: CheckpointVerifier;
+  private readonly pruner: SnapshotPruner;
   private isLogHeld = false;
-  /** Set while an expired snapshot stays, because another shard lacks its part of a newer one. */
-  private awaitsShards = false;
   private filledSinceMs = Infinity;
 
   constructor(private readonly options: NodeSnapshotsOptions) {
-    const { identity, driver, damaged, log, policy, observer } = options;
+    const { identity, driver, damaged, log, policy, backups } = options;
+    const { clusterId } = identity;
+    const isUploading = (snapshotId: string, group: GroupId): boolean =>
+      backups?.holdsPart(snapshotId, group) === true;
     this.peerParts = new PeerParts({
       ...options,
       member: identity.member,
@@ -105,12 +107,24 @@ export class NodeSnapshots {
       replica: (group) => driver.get(group),
       onOutvoted: (snapshotId, { group }) => this.outvoted(snapshotId, group),
     });
+    this.pruner = new SnapshotPruner({
+      ...options,
+      peerParts: this.peerParts,
+      records: () => this.named.records(),
+      isUploading: ({ snapshotId, parts }) => parts.some(({ group }) => isUploading(snapshotId, group)),
+    });
     this.room = new SnapshotRoom({
       ...options,
-      sizeBytes: () => this.stateBytes,
+      rowBytes: () => this.stateBytes('rows'),
+      mostCopyBytes: () => this.stateBytes('detached'),
       wouldFreeDisk: () => this.wouldFreeDisk(),
-      makeRoom: (bytes) =>
-        this.delete((records) => snapshotsToFree(records, policy, bytes), 'a new one needs its room'),
+      makeRoom: async (bytes) => (await this.pruner.makeRoom(bytes, 'snapshot')).length > 0,
+    });
+    const hasBackup = backups !== undefined;
+    this.checkpoints = new CheckpointTaker({ ...options, clusterId, room: this.room, hasBackup });
+    this.verifier = new CheckpointVerifier({
+      ...options,
+      onVerified: (record, part) => this.advanced(record, [part]),
     });
     this.named = new NamedSnapshots({
       ...options,
@@ -118,7 +132,8 @@ export class NodeSnapshots {
       replica: (group) => driver.get(group),
       isDamaged: (group) => damaged.has(group),
       room: this.room,
-      onPublished: (record) => this.published(record),
+      checkpoints: this.checkpoints,
+      onPublished: (record) => this.advanced(record, record.parts),
     });
     this.notices = new SnapshotNotices({ ...options, room: this.room, snapshots: this.named });
     this.hold = new LogHold({
@@ -134,7 +149,7 @@ export class NodeSnapshots {
     });
     this.operations = new SnapshotService({
       ...options,
-      clusterId: identity.clusterId,
+      clusterId,
       snapshots: this.named,
       peerParts: this.peerParts,
       room: this.room,
@@ -142,24 +157,12 @@ export class NodeSnapshots {
     });
     this.rewriter = new SnapshotRewriter({
       ...options,
-      clusterId: identity.clusterId,
+      clusterId,
+      isUploading,
+      makeRoom: (bytes) => this.pruner.makeRoom(bytes, 'erasure'),
       settled: () => this.named.settled(),
     });
-    this.schedule = new SnapshotSchedule({
-      clock: options.clock,
-      nowMs: () => newestLogTimeMs(options.driver),
-      intervalMs: policy.intervalMs,
-      records: () => this.named.records(),
-      logOutgrown: () => (this.hold.wouldRelease ? this.hold.outgrown : 0),
-      wouldFreeDisk: () => this.wouldFreeDisk(),
-      isAwaited: options.isAwaited,
-      isResponsible: options.isResponsible,
-      lacksRoom: () => this.room.isLacking,
-      haveRecovered: options.haveRecovered,
-      hasChanged: () => this.hasChanged(),
-      take: (kind) => this.operations.take(kind),
-      onError: (error) => observer.warning('a scheduled snapshot failed; retrying', error),
-    });
+    this.schedule = this.newSchedule();
   }
 
   get mismatches(): readonly string[] {
@@ -181,7 +184,7 @@ export class NodeSnapshots {
         driver.get(group) !== undefined ||
         isPlannedHere(group),
     );
-    await this.removeOld();
+    await this.pruner.deleteExpired();
     // The last process may have ended before its comparisons.
     const newest = this.named.records().at(-1);
     if (newest?.clusterId === clusterId) this.peerParts.compare(newest);
@@ -201,12 +204,8 @@ export class NodeSnapshots {
 
   /** The group leaves this node: deletes its parts from all snapshots, unless it will return. */
   forget(group: GroupId): Promise<void> {
+    this.rewriter.noteDeletedState();
     return this.named.forget(group, this.options.willReturn(group));
-  }
-
-  /** See {@link SnapshotRewriter.remove}. */
-  remove(removals: readonly Removal[]): Promise<readonly GivenUp[]> {
-    return this.rewriter.remove(removals);
   }
 
   /** See {@link NamedSnapshots.lostByCut}. */
@@ -226,31 +225,61 @@ export class NodeSnapshots {
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
     this.isLogHeld = isOverdue;
     void this.peerParts.tick();
-    if (this.options.log.space() === 'low' || this.awaitsShards) void this.removeOld();
+    this.verifier.tick();
+    this.pruner.tick();
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.rewriter.stop(), this.named.stop()]);
+    await Promise.all([this.rewriter.stop(), this.named.stop(), this.verifier.stop()]);
   }
 
-  private get stateBytes(): number {
-    return [...this.options.driver.all()].reduce((sum, { store }) => sum + store.bytes(), 0);
+  private newSchedule(): SnapshotSchedule {
+    const { options } = this;
+    const { policy, observer } = options;
+    return new SnapshotSchedule({
+      clock: options.clock,
+      nowMs: () => newestLogTimeMs(options.driver),
+      intervalMs: policy.intervalMs,
+      records: () => this.named.records(),
+      logOutgrown: () => (this.hold.wouldRelease && !this.isWriting ? this.hold.outgrown : 0),
+      wouldFreeDisk: () => this.wouldFreeDisk(),
+      isAwaited: options.isAwaited,
+      isResponsible: options.isResponsible,
+      lacksRoom: () => this.room.isLacking,
+      haveRecovered: options.haveRecovered,
+      hasChanged: () => this.hasChanged(),
+      take: (kind) => this.operations.take(kind),
+      onError: (error) => observer.warning('a scheduled snapshot failed; retrying', error),
+    });
+  }
+
+  /** Whether the newest snapshot is unfinished or unverified, so that the older ones can't go yet. */
+  private get isAdvancing(): boolean {
+    return this.isWriting || this.named.records().at(-1)?.parts.some(awaitsDigest) === true;
+  }
+
+  /** Returns the size of the states whose parts would have this form. */
+  private stateBytes(form: PartForm): number {
+    const replicas = [...this.options.driver.all()].filter(
+      (replica) => this.checkpoints.formOf(replica) === form,
+    );
+    return replicas.reduce((sum, { store }) => sum + store.bytes(), 0);
   }
 
   /** Whether the held log fills the disk, and neither a new snapshot nor the deletion of old ones frees it. */
   private isFilledByLog(): boolean {
-    if (!this.hold.fillsDisk || this.isWriting || this.wouldFreeDisk()) return false;
+    if (!this.hold.fillsDisk || this.isAdvancing || this.wouldFreeDisk()) return false;
     return expiredSnapshots(this.named.records(), this.options.policy, true).length === 0;
   }
 
   /** Whether the disk is nearly full, and a new snapshot fits and releases clearly more space than it takes. */
   private wouldFreeDisk(): boolean {
-    const { log, driver, policy } = this.options;
-    if (log.space() !== 'low' || driver.isDiskFull || driver.isDiskHung || this.isWriting) return false;
+    const { archive, log, driver, policy } = this.options;
+    if (log.space() !== 'low' || driver.isDiskFull || driver.isDiskHung || this.isAdvancing) return false;
     const newest = this.named.records().at(-1);
-    const replaced = newest !== undefined && yieldsToFullDisk(newest, policy) ? newest.parts : [];
-    const releasedBytes = replaced.reduce((sum, { bytes }) => sum + bytes, this.hold.heldBytes);
-    const neededBytes = SIZE_MARGIN * this.stateBytes;
+    const replaced = newest !== undefined && yieldsToFullDisk(newest, policy) ? [newest] : [];
+    const releasedBytes = archive.bytes(replaced) + this.hold.heldBytes;
+    const neededBytes = SIZE_MARGIN * this.stateBytes('rows') + this.stateBytes('detached');
     const { freeBytes } = log.stats();
     return neededBytes < freeBytes && releasedBytes - neededBytes > freeBytes * LEAST_GAIN;
   }
@@ -274,7 +303,11 @@ export class NodeSnapshots {
   private outvoted(snapshotId: string, group: GroupId): void {
     const { driver, archive, observer } = this.options;
     const reason = `the state of group ${group} differs from that of a majority, as of the snapshot ${snapshotId}`;
-    driver.get(group)?.stallAt(new StateOutvoted(reason));
+    // Checkpoints are verified newest first, so the comparison of a newer one may have caused a repair already.
+    const records = this.named.records();
+    const newer = records.slice(records.findIndex((record) => record.snapshotId === snapshotId) + 1);
+    const isKnown = newer.some(({ parts }) => parts.some((part) => part.group === group && part.isOutvoted));
+    if (!isKnown) driver.get(group)?.stallAt(new StateOutvoted(reason));
     archive
       .markOutvoted(snapshotId, group)
       .catch((error: unknown) =>
@@ -282,41 +315,10 @@ export class NodeSnapshots {
       );
   }
 
-  private published(record: SnapshotRecord): void {
-    this.peerParts.compare(record);
-    void this.removeOld();
-  }
-
-  private async removeOld(): Promise<void> {
-    const { policy, log } = this.options;
-    const isDiskFull = log.space() === 'low';
-    const reason = isDiskFull ? 'the disk is nearly full' : 'newer ones have reached SNAPSHOT_KEEP';
-    await this.delete((records) => expiredSnapshots(records, policy, isDiskFull), reason);
-  }
-
-  /** Deletes the selected snapshots, except the last one that is complete in all shards. Resolves with whether there were any. */
-  private async delete(
-    select: (records: readonly SnapshotRecord[]) => readonly SnapshotRecord[],
-    reason: string,
-  ): Promise<boolean> {
-    const { archive, observer } = this.options;
-    const records = this.named.records();
-    const unwanted = new Set(select(records).map(({ snapshotId }) => snapshotId));
-    const joined = unwanted.size > 0 ? await this.peerParts.withShards(records) : [];
-    this.awaitsShards = unwanted.delete(joined.findLast(isComplete)?.snapshotId ?? '');
-    if (unwanted.size === 0) return false;
-    const deleted = new Set<string>();
-    try {
-      await archive.retain(({ snapshotId }) => {
-        if (unwanted.has(snapshotId)) deleted.add(snapshotId);
-        return !unwanted.has(snapshotId);
-      });
-    } catch (error) {
-      observer.warning('old snapshots could not be deleted', error as Error);
-      return false;
-    }
-    for (const snapshotId of deleted)
-      observer.changed(`deleted the snapshot ${snapshotId}: ${reason}`, { snapshotId });
-    return deleted.size > 0;
+  /** These parts were published or verified. */
+  private advanced(record: SnapshotRecord, parts: readonly SnapshotPart[]): void {
+    if (record.clusterId === this.options.identity.clusterId) this.peerParts.compare(record, parts);
+    this.verifier.tick();
+    void this.pruner.deleteExpired();
   }
 }

@@ -10,7 +10,7 @@ export interface PartRequest {
 export interface PartResponse {
   /** `null` if the node does not have it, or not yet. */
   readonly part: SnapshotPart | null;
-  /** Set while the node is writing the snapshot. */
+  /** Set while the node is writing the snapshot, or the part has no digest yet. */
   readonly isComing?: true;
   /** Set if the node has the snapshot, but not the group's state at the entry that names it. */
   readonly isMissing?: true;

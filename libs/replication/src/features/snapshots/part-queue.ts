@@ -3,6 +3,7 @@ import type { StatePieces } from '#state-machine';
 import type { Reservation } from '../../disk/disk-account';
 import type { Clock } from '../../ports';
 import type { SnapshotArchive, SnapshotPart } from './archive';
+import { pauseAfterPiece } from './piece-pace';
 
 /** A state that is kept open until it is written. */
 export interface PartToWrite {
@@ -21,11 +22,6 @@ export interface PartToWrite {
   readonly done: (part: SnapshotPart) => void;
   readonly failed: (error: Error) => void;
 }
-
-/** Time for other work between two pieces, as a multiple of the duration of the previous piece. */
-const OTHERS_SHARE = 2;
-/** A turn of the event loop without other work takes less than this. */
-const IDLE_TURN_MS = 0.2;
 
 /**
  * Writes parts one after the other, beside everything else that the node does. It writes pieces of about 64 KiB.
@@ -88,7 +84,7 @@ export class PartQueue {
     let rows = 0;
     let [startMs, endMs] = [0, 0];
     for (;;) {
-      await this.yieldToOthers(endMs + OTHERS_SHARE * (endMs - startMs));
+      await pauseAfterPiece(clock, startMs, endMs);
       if (!this.running) throw new Error('the node is stopping');
       startMs = clock.monotonicMs();
       const piece = pieces.next();
@@ -100,16 +96,6 @@ export class PartQueue {
       if (piece.isLast) break;
     }
     return writer.finish({ group, index, term, commitSeq, rows, digest: pieces.digest });
-  }
-
-  /** Resolves after one turn of the event loop; while there is other work, not before `untilMs`. */
-  private async yieldToOthers(untilMs: number): Promise<void> {
-    for (;;) {
-      const turnMs = this.clock.monotonicMs();
-      await this.soon();
-      const nowMs = this.clock.monotonicMs();
-      if (nowMs >= untilMs || nowMs - turnMs < IDLE_TURN_MS || !this.running) return;
-    }
   }
 
   private soon(): Promise<void> {

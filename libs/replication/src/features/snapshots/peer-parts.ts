@@ -6,7 +6,7 @@ import { PeerKind } from '../../protocol/peer-kinds';
 import type { SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots, SnapshotObserver } from './named-snapshots';
 import type { PartRequest, PartResponse } from './part-messages';
-import { isComplete } from './snapshot-gaps';
+import { awaitsDigest, isVerified } from './snapshot-gaps';
 
 export interface PeerPartsOptions {
   readonly member: MemberId;
@@ -66,9 +66,11 @@ export class PeerParts {
     const { snapshotId, group } = decodeBody<PartRequest>(body, { snapshotId: 'string', group: 'number' });
     const record = this.options.snapshots().record(snapshotId);
     const part = record?.parts.find((one) => one.group === group);
-    const isComing = this.options.snapshots().isGathering(snapshotId);
+    const isComing =
+      this.options.snapshots().isGathering(snapshotId) || (part !== undefined && awaitsDigest(part));
     // The peer would take an earlier part for a state that differs from its own.
-    const isMissing = part?.asOfMs !== undefined || record?.missing?.includes(group) === true;
+    const isMissing =
+      part?.asOfMs !== undefined || part?.isCorrupt === true || record?.missing?.includes(group) === true;
     const answer: PartResponse = isMissing
       ? { part: null, isMissing }
       : { part: part ?? null, ...(isComing && { isComing }) };
@@ -98,18 +100,18 @@ export class PeerParts {
   }
 
   /**
-   * Returns the records as the whole node has them, back to its last complete one: a part that another shard lacks, or
-   * has not finished, counts as missing.
+   * Returns the records as the whole node has them, back to its last verified one: a part that another shard lacks, or
+   * has not verified, counts as missing.
    */
   async withShards(records: readonly SnapshotRecord[]): Promise<readonly SnapshotRecord[]> {
     const joined = [...records];
-    for (const record of records.filter(isComplete).reverse()) {
+    for (const record of records.filter(isVerified).reverse()) {
       const missing: GroupId[] = [];
       for (const group of record.shardGroups ?? []) {
         const shard = this.options.shardWith(group);
         if (shard === undefined) continue;
         const { part } = (await this.ask(shard, record.snapshotId, group)) ?? {};
-        if (!part || part.isOutvoted) missing.push(group);
+        if (!part || part.isOutvoted || awaitsDigest(part)) missing.push(group);
       }
       if (missing.length === 0) break;
       joined[records.indexOf(record)] = { ...record, missing };
@@ -117,12 +119,13 @@ export class PeerParts {
     return joined;
   }
 
-  /** Schedules the comparison of a snapshot that was published here. */
-  compare(record: SnapshotRecord): void {
+  /** Schedules the comparison of published parts. Those without a digest are left out. */
+  compare(record: SnapshotRecord, parts = record.parts): void {
     const { member, clock } = this.options;
     const untilMs = clock.monotonicMs() + COMPARE_FOR_MS;
-    for (const part of record.parts) {
-      if (part.isOutvoted || part.revision !== undefined || part.asOfMs !== undefined) continue;
+    for (const part of parts) {
+      if (part.digest === '' || part.isOutvoted || part.revision !== undefined || part.asOfMs !== undefined)
+        continue;
       const members = this.membersOf(part.group);
       const vote = { majority: majorityOf(members), others: [] };
       this.found = this.found.filter(({ group, peer }) => group !== part.group || members.has(peer));
@@ -137,12 +140,13 @@ export class PeerParts {
    * prevent that: without them, it is enough that more parts agree than differ.
    */
   async isConfirmed(snapshotId: string, part: SnapshotPart): Promise<boolean> {
+    if (part.digest === '') return false;
     const members = this.membersOf(part.group);
     const peers = [...members].filter((peer) => peer !== this.options.member);
     const asked = await Promise.all(peers.map((peer) => this.ask(peer, snapshotId, part.group)));
     const responses = asked.filter((response) => response !== undefined);
     const others = responses.flatMap(({ part: other }) =>
-      other && other.revision === undefined ? [other] : [],
+      other && !awaitsDigest(other) && other.revision === undefined ? [other] : [],
     );
     const agreeing = 1 + others.filter((other) => isSame(other, part)).length;
     const isFinal =
@@ -167,7 +171,7 @@ export class PeerParts {
     const { clock, nameOf, observer, onOutvoted } = this.options;
     const { part: other, isComing, isMissing } = (await this.ask(peer, record.snapshotId, part.group)) ?? {};
     if (isMissing) return true;
-    if (!other) return !isComing && clock.monotonicMs() >= untilMs;
+    if (!other || awaitsDigest(other)) return !isComing && clock.monotonicMs() >= untilMs;
     // A rewritten part is no longer the state of its replica.
     if (other.revision !== undefined) return true;
     this.found = this.found.filter((one) => one.group !== part.group || one.peer !== peer);

@@ -36,6 +36,7 @@ beforeEach(() => {
       publish: (record: SnapshotRecord) => Promise.resolve(records.push(record)),
       discard: () => Promise.resolve(),
     },
+    checkpoints: { formOf: () => 'rows' },
     digest: () => 'digest',
     replica: () => ({}),
     shardWith: () => undefined,

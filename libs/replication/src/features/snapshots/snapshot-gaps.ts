@@ -1,5 +1,5 @@
 import type { GroupId } from '#contracts';
-import type { SnapshotRecord } from './archive';
+import type { SnapshotPart, SnapshotRecord } from './archive';
 
 /** A group that a snapshot or a restore has from an earlier moment than the others. */
 export interface EarlierGroup {
@@ -14,11 +14,13 @@ export interface Gaps {
   readonly earlier: readonly EarlierGroup[];
 }
 
-/** An outvoted part counts as missing, because no restore accepts it. */
+/** An outvoted or corrupt part counts as missing, because no restore accepts it. */
 export function gapsOf({ parts, missing = [] }: Pick<SnapshotRecord, 'parts' | 'missing'>): Gaps {
-  const outvoted = parts.filter(({ isOutvoted }) => isOutvoted).map(({ group }) => group);
+  const unusable = parts
+    .filter(({ isOutvoted, isCorrupt }) => isOutvoted || isCorrupt)
+    .map(({ group }) => group);
   return {
-    missing: [...missing, ...outvoted].sort((left, right) => left - right),
+    missing: [...missing, ...unusable].sort((left, right) => left - right),
     earlier: parts.flatMap(({ group, asOfMs }) => (asOfMs === undefined ? [] : [{ group, asOfMs }])),
   };
 }
@@ -29,6 +31,15 @@ export function groupsOfGaps({ missing, earlier }: Gaps): readonly GroupId[] {
 
 export function isComplete(record: Pick<SnapshotRecord, 'parts' | 'missing'>): boolean {
   return groupsOfGaps(gapsOf(record)).length === 0;
+}
+
+/** Whether the part is a new checkpoint whose rows have not been read. A revision is not compared, and waits for the scrubber. */
+export function awaitsDigest({ digest, revision, isCorrupt }: SnapshotPart): boolean {
+  return digest === '' && revision === undefined && !isCorrupt;
+}
+
+export function isVerified(record: Pick<SnapshotRecord, 'parts' | 'missing'>): boolean {
+  return isComplete(record) && !record.parts.some(awaitsDigest);
 }
 
 /** For example: `it lacks group 3, and has group 4 as of 2026-11-23T09:00:00.000Z`. */

@@ -1,5 +1,10 @@
 import type { SnapshotRecord } from './archive';
-import { expiredSnapshots, type SnapshotRetention } from './snapshot-retention';
+import {
+  expendableSnapshots,
+  expiredSnapshots,
+  snapshotsBeyondShare,
+  type SnapshotRetention,
+} from './snapshot-retention';
 
 /** An id that ends with `?` is that of an incomplete snapshot. */
 function expired(ids: string, retention: SnapshotRetention, isDiskFull = false): string {
@@ -47,5 +52,27 @@ describe('the retention of snapshots', () => {
 
   it('deletes a base together with the next scheduled one', () => {
     expect(expired('auto-1-base auto-2 auto-3-base auto-4 auto-5', { keep: 2 })).toBe('auto-1-base auto-2');
+  });
+});
+
+describe('the share of the disk', () => {
+  const records = 'snap-1 auto-2 auto-3 auto-4-base auto-5-base auto-6-base'.split(' ').map((snapshotId) => ({
+    snapshotId,
+    parts: [{ bytes: 1_000 }],
+  })) as unknown as SnapshotRecord[];
+
+  it.each([
+    [40, ''],
+    [39, 'auto-2'],
+    [19, 'auto-2 auto-4-base'],
+    [-1, 'auto-2 auto-4-base auto-5-base'],
+    [-100, 'auto-2 auto-4-base auto-5-base auto-3'],
+  ])('with %d spare bytes, and 10 unshared ones in each snapshot, deletes "%s"', (spareBytes, ids) => {
+    const beyond = snapshotsBeyondShare(
+      expendableSnapshots(records, { keep: 7 }),
+      ({ length }) => 10 * length,
+      spareBytes,
+    );
+    expect(beyond.map(({ snapshotId }) => snapshotId).join(' ')).toBe(ids);
   });
 });

@@ -1,5 +1,5 @@
 import type { SnapshotRecord } from './archive';
-import { isComplete } from './snapshot-gaps';
+import { isComplete, isVerified } from './snapshot-gaps';
 import type { SnapshotKind, SnapshotPrefix } from './snapshot-operations';
 
 export interface SnapshotRetention {
@@ -28,10 +28,9 @@ export function yieldsToFullDisk(record: SnapshotRecord, { keepRequested = 0 }: 
 
 /**
  * Returns the snapshots to delete; `records` are oldest first. Each kind is counted separately: any client can cause a
- * base, which must not displace another kind. A nearly full disk keeps only the newest snapshot, and requested ones
- * without a limit.
+ * base, which must not displace another kind. With `isDiskFull`, it returns all that may go for their room.
  *
- * Invariant: the last complete snapshot stays, however many incomplete ones follow it.
+ * Invariant: the last complete snapshot and the last verified one stay, however many others follow them.
  */
 export function expiredSnapshots(
   records: readonly SnapshotRecord[],
@@ -41,8 +40,8 @@ export function expiredSnapshots(
   const expired = isDiskFull
     ? records.slice(0, -1).filter((one) => yieldsToFullDisk(one, retention))
     : beyondLimits(records, retention);
-  const lastComplete = records.findLast(isComplete);
-  return expired.filter((one) => one !== lastComplete);
+  const last = [records.findLast(isComplete), records.findLast(isVerified)];
+  return expired.filter((record) => !last.includes(record));
 }
 
 function beyondLimits(
@@ -68,18 +67,43 @@ function beyondLimits(
   return records.filter((one) => expired.has(one) || (kindOf(one) === 'base' && one.createdMs < expiredMs));
 }
 
-/** Returns the oldest snapshots whose deletion frees `bytes` for a new one; none if all that may go free less. */
-export function snapshotsToFree(
+/** Returns the space that deleting these snapshots together would free. */
+type FreedBytes = (records: readonly SnapshotRecord[]) => number;
+
+/** Returns the snapshots that may go for their room, oldest first. The last scheduled one outlasts the bases after it. */
+export function expendableSnapshots(
   records: readonly SnapshotRecord[],
   retention: SnapshotRetention,
+): readonly SnapshotRecord[] {
+  const lastScheduled = records.findLast((record) => kindOf(record) === 'auto' && isComplete(record));
+  return expiredSnapshots(records, retention, true).toSorted(
+    (left, right) => Number(left === lastScheduled) - Number(right === lastScheduled),
+  );
+}
+
+/** Returns the first snapshots whose deletion frees `bytes`; none if all of them free less. */
+export function snapshotsToFree(
+  expendable: readonly SnapshotRecord[],
+  freedBytes: FreedBytes,
   bytes: number,
 ): readonly SnapshotRecord[] {
-  const chosen: SnapshotRecord[] = [];
-  let freedBytes = 0;
-  for (const record of expiredSnapshots(records, retention, true)) {
-    chosen.push(record);
-    freedBytes += record.parts.reduce((sum, part) => sum + part.bytes, 0);
-    if (freedBytes >= bytes) return chosen;
-  }
-  return [];
+  const last = expendable.findIndex((_, at) => freedBytes(expendable.slice(0, at + 1)) >= bytes);
+  return expendable.slice(0, last + 1);
+}
+
+/**
+ * Returns the first snapshots that must go, so that the others take no more space than stays free above the margin. Their
+ * share is thus half of the room that all other data leaves, and it reaches zero before the disk refuses a write.
+ */
+export function snapshotsBeyondShare(
+  expendable: readonly SnapshotRecord[],
+  freedBytes: FreedBytes,
+  spareBytes: number,
+): readonly SnapshotRecord[] {
+  // Most disks are so large that no links need to be counted.
+  const mostBytes = expendable.flatMap(({ parts }) => parts).reduce((sum, { bytes }) => sum + bytes, 0);
+  if (mostBytes <= spareBytes) return [];
+  const takenBytes = freedBytes(expendable);
+  const excessBytes = (takenBytes - spareBytes) / 2;
+  return excessBytes > 0 ? snapshotsToFree(expendable, freedBytes, Math.min(excessBytes, takenBytes)) : [];
 }

@@ -1,4 +1,5 @@
-import type { DiskAccount, Reservation } from '../../disk/disk-account';
+import type { GroupId } from '#contracts';
+import type { DiskAccount, Reservation, RoomRequest } from '../../disk/disk-account';
 import { isNoRoom, missingBytesOf } from '../../disk/no-room';
 import type { Clock } from '../../ports';
 import { kindOf } from './snapshot-retention';
@@ -6,8 +7,10 @@ import { kindOf } from './snapshot-retention';
 export interface SnapshotRoomOptions {
   readonly disk: Pick<DiskAccount, 'reserve'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  /** Returns the expected size of this node's parts. */
-  readonly sizeBytes: () => number;
+  /** Returns the expected size of this node's files of rows. */
+  readonly rowBytes: () => number;
+  /** Returns the most that detaching its checkpoints can write. */
+  readonly mostCopyBytes: () => number;
   readonly wouldFreeDisk: () => boolean;
   /** Deletes old snapshots if that frees this many bytes. Resolves with whether it has. */
   readonly makeRoom: (bytes: number) => Promise<boolean>;
@@ -27,6 +30,10 @@ export class SnapshotRoom {
   /** Whether the node needs a snapshot that had no room. A refused request of an operator doesn't count. */
   isLacking = false;
   private prepared: Prepared | undefined;
+  /** The copies for the last snapshot. Their size is only known once the groups have named it. */
+  private copies = { snapshotId: '', bytes: 0, hadNoRoom: false };
+  /** Whether the last snapshot frees a nearly full disk. */
+  private mayUseMargin = false;
 
   constructor(private readonly options: SnapshotRoomOptions) {}
 
@@ -51,9 +58,18 @@ export class SnapshotRoom {
     return prepared.room;
   }
 
+  /** Reserves the room for detaching a checkpoint. The caller releases it. */
+  reserveCopy(snapshotId: string, group: GroupId, bytes: number): Promise<Reservation> {
+    if (this.copies.snapshotId !== snapshotId) this.copies = { snapshotId, bytes: 0, hadNoRoom: false };
+    this.copies.bytes += bytes;
+    return this.reserveFor(snapshotId, { group, bytes });
+  }
+
   /** Notes the error with which a snapshot has failed. */
   noteFailure(snapshotId: string, error: unknown): void {
-    if (isNoRoom(error) && kindOf({ snapshotId }) !== 'snap') this.isLacking = true;
+    if (!isNoRoom(error)) return;
+    if (this.copies.snapshotId === snapshotId) this.copies.hadNoRoom = true;
+    if (kindOf({ snapshotId }) !== 'snap') this.isLacking = true;
   }
 
   tick(): void {
@@ -67,18 +83,31 @@ export class SnapshotRoom {
   }
 
   private async reserve(snapshotId: string): Promise<Reservation> {
-    const { disk, sizeBytes, wouldFreeDisk, makeRoom } = this.options;
-    const request = { work: 'snapshot', bytes: sizeBytes(), mayUseMargin: wouldFreeDisk() } as const;
+    const { rowBytes, mostCopyBytes, wouldFreeDisk } = this.options;
+    const bytes = rowBytes();
+    this.mayUseMargin = wouldFreeDisk();
+    // The schedule repeats a refused snapshot often, and must not create checkpoints each time.
+    const copyBytes = this.copies.hadNoRoom ? Math.min(this.copies.bytes, mostCopyBytes()) : 0;
+    if (copyBytes > 0) (await this.reserveFor(snapshotId, { bytes: bytes + copyBytes })).release();
+    const room = await this.reserveFor(snapshotId, { bytes });
+    this.isLacking = false;
+    return room;
+  }
+
+  private async reserveFor(
+    snapshotId: string,
+    size: Pick<RoomRequest, 'bytes' | 'group'>,
+  ): Promise<Reservation> {
+    const { disk, makeRoom } = this.options;
+    const request = { work: 'snapshot', mayUseMargin: this.mayUseMargin, ...size } as const;
     try {
-      const room = await disk.reserve(request).catch(async (error: unknown) => {
+      return await disk.reserve(request).catch(async (error: unknown) => {
         const missingBytes = missingBytesOf(error);
         // Otherwise old snapshots would stop the schedule for good. A request deletes none.
         const mayMakeRoom = missingBytes !== undefined && kindOf({ snapshotId }) !== 'snap';
         if (mayMakeRoom && (await makeRoom(missingBytes))) return disk.reserve(request);
         throw error;
       });
-      this.isLacking = false;
-      return room;
     } catch (error) {
       this.noteFailure(snapshotId, error);
       throw error;

@@ -45,6 +45,8 @@ const RECOVERY_CHECK_MS = 10_000;
 const RELEASE_MS = 60_000;
 /** The same on a nearly full disk, where writes wait for the space. */
 const FOR_DISK_MS = 15_000;
+/** The same after checkpoints for the log. They cost little, and a minute of writes can fill a disk. */
+const AFTER_CHECKPOINTS_MS = 5_000;
 /** Size above which other nodes take a snapshot themselves: the responsible node has a similar log, but has not. */
 const OTHERS_OUTGROWN = 1.5;
 
@@ -101,10 +103,15 @@ export class SnapshotSchedule {
     const isForErasure = !isForLog && (await this.isDueToErasure());
     if (!isForLog && !isForErasure && !this.isDueByTime()) return this.makeUp();
     await take(isForErasure ? 'base' : 'auto');
-    if (isForLog) this.notBeforeMs = clock.monotonicMs() + RELEASE_MS;
+    if (isForLog) this.notBeforeMs = clock.monotonicMs() + this.pauseForLogMs();
     if (!isForErasure) return;
     this.nextErasureMs = clock.monotonicMs() + this.erasurePauseMs;
     this.erasurePauseMs *= 2;
+  }
+
+  private pauseForLogMs(): number {
+    const { parts = [] } = this.options.records().at(-1) ?? {};
+    return parts.some(({ checkpoint }) => checkpoint) ? AFTER_CHECKPOINTS_MS : RELEASE_MS;
   }
 
   /** Takes a snapshot in place of one that had no room here, or that is incomplete. */

@@ -138,7 +138,10 @@ export class SnapshotService implements SnapshotOperations {
   async isIntact(snapshotId: string, part: SnapshotPart): Promise<boolean> {
     const { peerParts, archive, digest, clock } = this.options;
     const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
-    return (await peerParts.isConfirmed(snapshotId, part)) && archive.read(snapshotId, part, digest, pause);
+    return (
+      (await peerParts.isConfirmed(snapshotId, part)) &&
+      (await archive.read(snapshotId, part, digest, pause)) === 'intact'
+    );
   }
 
   async dump(ns?: string): Promise<DumpStream | undefined> {

@@ -30,13 +30,13 @@ export interface SnapshotSettings extends Pick<NodeSnapshotsOptions, 'scratch' |
   readonly snapshotPolicy: SnapshotPolicy;
   readonly backups?: BackupPort | undefined;
   readonly address: Pick<NodeAddress, 'shards'>;
-  readonly observer: SnapshotEvents;
+  readonly observer: SnapshotEvents & { corruptionFound?(error: Error): void };
 }
 
 export interface SnapshotsPart extends NodePart {
   readonly operations: SnapshotOperations;
   /** For the features that cut the log or erase data. */
-  readonly stored: Pick<NodeSnapshots, 'isWriting' | 'trimmableTo' | 'remove' | 'lostByCut'>;
+  readonly stored: Pick<NodeSnapshots, 'isWriting' | 'trimmableTo' | 'rewriter' | 'lostByCut'>;
 }
 
 /** Takes, compares and deletes named snapshots. */
@@ -76,6 +76,7 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
     scratch,
     newSnapshotId,
     backups: settings.backups,
+    commandLevel: () => directory.commandLevel,
     groups: () =>
       [...directory.groups.keys(), ...[...driver.all()].map(({ group }) => group)].filter(
         (group) => !isGivenUp(group, directory),
@@ -109,6 +110,7 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
       mismatch: (what) => observer.statesDiffer?.(what),
       logHeld: (isHeld) => observer.logHeld?.(isHeld),
       changed: (what, fields) => observer.restorePointsChanged?.(what, fields),
+      corrupt: (error) => observer.corruptionFound?.(error),
       warning: context.onWarning,
     },
   });

@@ -1,0 +1,68 @@
+import type { GroupId } from '#contracts';
+import type { Digest } from '#state-machine';
+import type { Clock } from '../../ports';
+import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
+import type { SnapshotObserver } from './named-snapshots';
+import { pauseAfterPiece } from './piece-pace';
+import { awaitsDigest } from './snapshot-gaps';
+
+export interface CheckpointVerifierOptions {
+  readonly archive: SnapshotArchive;
+  readonly clock: Clock;
+  readonly digest: Digest;
+  readonly observer: Pick<SnapshotObserver, 'corrupt' | 'warning'>;
+  readonly onVerified: (record: SnapshotRecord, part: SnapshotPart) => void;
+}
+
+const RETRY_MS = 30_000;
+
+export const corruptPart = (snapshotId: string, group: GroupId): Error =>
+  new Error(`group ${group} of the snapshot ${snapshotId} is corrupt, and can't be restored`);
+
+/**
+ * Reads each new checkpoint once, which verifies its files and gives it its digest. The newest snapshot comes first. The
+ * manifest shows the remaining work, so it continues after a restart.
+ */
+export class CheckpointVerifier {
+  private run: Promise<void> | undefined;
+  private notBeforeMs = 0;
+  private isStopped = false;
+
+  constructor(private readonly options: CheckpointVerifierOptions) {}
+
+  /** Starts the due work, unless some is under way. */
+  tick(): void {
+    const { archive, clock, observer } = this.options;
+    if (this.run !== undefined || this.isStopped || clock.monotonicMs() < this.notBeforeMs) return;
+    const record = archive.records().findLast(({ parts }) => parts.some(awaitsDigest));
+    if (record === undefined) return;
+    this.run = this.verify(record)
+      .catch((error: unknown) => {
+        this.notBeforeMs = clock.monotonicMs() + RETRY_MS;
+        if (!this.isStopped)
+          observer.warning('the verification of a snapshot failed; retrying', error as Error);
+      })
+      .finally(() => (this.run = undefined));
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true;
+    await this.run;
+  }
+
+  private async verify(record: SnapshotRecord): Promise<void> {
+    const { archive, clock, digest, observer, onVerified } = this.options;
+    const { snapshotId } = record;
+    for (const part of record.parts.filter(awaitsDigest)) {
+      let startMs = Infinity;
+      await archive.read(snapshotId, part, digest, async () => {
+        await pauseAfterPiece(clock, startMs, clock.monotonicMs());
+        if (this.isStopped) throw new Error('the node is stopping');
+        startMs = clock.monotonicMs();
+      });
+      const read = archive.current(snapshotId, part);
+      if (read?.isCorrupt) observer.corrupt(corruptPart(snapshotId, part.group));
+      else if (read !== undefined) onVerified(record, read);
+    }
+  }
+}

@@ -1,0 +1,114 @@
+import type { Clock, LogStore } from '../../ports';
+import type { SnapshotArchive, SnapshotRecord } from './archive';
+import type { SnapshotObserver } from './named-snapshots';
+import type { PeerParts } from './peer-parts';
+import { isVerified } from './snapshot-gaps';
+import {
+  expendableSnapshots,
+  expiredSnapshots,
+  type SnapshotRetention,
+  snapshotsBeyondShare,
+  snapshotsToFree,
+} from './snapshot-retention';
+
+export interface SnapshotPrunerOptions {
+  readonly archive: SnapshotArchive;
+  readonly policy: SnapshotRetention;
+  readonly log: Pick<LogStore, 'checkSpace' | 'space' | 'stats'>;
+  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly peerParts: Pick<PeerParts, 'withShards'>;
+  /** Oldest first. */
+  readonly records: () => readonly SnapshotRecord[];
+  /** Whether a backup needs the snapshot to complete an upload. */
+  readonly isUploading: (record: SnapshotRecord) => boolean;
+  readonly observer: Pick<SnapshotObserver, 'changed' | 'warning'>;
+}
+
+/** Measuring the checkpoints reads the links of all their files. */
+const MEASURE_EVERY_MS = 5_000;
+const KEEPS_REQUESTED: SnapshotRetention = { keep: 0 };
+
+/** Deletes the snapshots that the rules of `snapshot-retention.ts` select, and logs each one. */
+export class SnapshotPruner {
+  private isPruning = false;
+  private nextMeasureMs = 0;
+
+  constructor(private readonly options: SnapshotPrunerOptions) {}
+
+  /** Called periodically, because a checkpoint takes more space as its state changes. */
+  tick(): void {
+    const { archive, clock } = this.options;
+    if (clock.monotonicMs() >= this.nextMeasureMs) {
+      this.nextMeasureMs = clock.monotonicMs() + MEASURE_EVERY_MS;
+      archive.forgetSizes();
+    }
+    if (this.isPruning) return;
+    this.isPruning = true;
+    void this.deleteExpired()
+      .then(() => this.deleteBeyondShare())
+      .finally(() => (this.isPruning = false));
+  }
+
+  async deleteExpired(): Promise<void> {
+    const { records, policy } = this.options;
+    await this.delete(expiredSnapshots(records(), policy, false), 'newer ones have reached SNAPSHOT_KEEP');
+  }
+
+  /** Deletes old snapshots if that frees this many bytes, and returns them. An erasure deletes no requested one. */
+  makeRoom(bytes: number, work: 'snapshot' | 'erasure'): Promise<readonly SnapshotRecord[]> {
+    const { archive, records, policy } = this.options;
+    const isErasure = work === 'erasure';
+    const expendable = expendableSnapshots(records(), isErasure ? KEEPS_REQUESTED : policy);
+    const chosen = snapshotsToFree(expendable, (some) => archive.bytes(some), bytes);
+    return this.delete(chosen, `${isErasure ? 'an erasure' : 'a new one'} needs its room`);
+  }
+
+  private async deleteBeyondShare(): Promise<void> {
+    const { log } = this.options;
+    while (this.beyondShare().length > 0) {
+      // The last reading may precede a deletion.
+      await log.checkSpace();
+      const reason =
+        log.space() === 'low' ? 'the disk is nearly full' : 'snapshots exceed their share of the disk';
+      if ((await this.delete(this.beyondShare(), reason, 1)).length === 0) return;
+    }
+  }
+
+  private beyondShare(): readonly SnapshotRecord[] {
+    const { archive, log, records, policy } = this.options;
+    const { freeBytes, marginBytes } = log.stats();
+    const expendable = expendableSnapshots(records(), log.space() === 'low' ? policy : KEEPS_REQUESTED);
+    return snapshotsBeyondShare(expendable, (some) => archive.bytes(some), freeBytes - marginBytes);
+  }
+
+  /** Deletes up to `most` of these snapshots, but not the last one that is verified in all shards. Returns the deleted ones. */
+  private async delete(
+    chosen: readonly SnapshotRecord[],
+    reason: string,
+    most = Infinity,
+  ): Promise<readonly SnapshotRecord[]> {
+    const { archive, log, records, peerParts, isUploading, observer } = this.options;
+    if (chosen.length === 0) return [];
+    const last = (await peerParts.withShards(records())).findLast(isVerified);
+    const mayGo = (record: SnapshotRecord): boolean =>
+      record.snapshotId !== last?.snapshotId && (log.space() === 'low' || !isUploading(record));
+    const unwanted = chosen
+      .filter(mayGo)
+      .slice(0, most)
+      .map(({ snapshotId }) => snapshotId);
+    if (unwanted.length === 0) return [];
+    const deleted = new Set<SnapshotRecord>();
+    try {
+      await archive.retain((record) => {
+        if (unwanted.includes(record.snapshotId)) deleted.add(record);
+        return !deleted.has(record);
+      });
+    } catch (error) {
+      observer.warning('old snapshots could not be deleted', error as Error);
+      return [];
+    }
+    for (const { snapshotId } of deleted)
+      observer.changed(`deleted the snapshot ${snapshotId}: ${reason}`, { snapshotId });
+    return [...deleted];
+  }
+}
