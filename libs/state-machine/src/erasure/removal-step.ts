@@ -4,10 +4,10 @@ import {
   type ChangeEvent,
   type CommandOutcome,
   type CommitSeq,
+  type ErasureFilter,
   type ErasureStepCommand,
   type OperationResult,
   RUN_IDS,
-  type WhereCondition,
 } from '#contracts';
 import { dropLease } from '../leases/apply-lease';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
@@ -40,6 +40,7 @@ import { matchesWholeThreads } from '../runs/filters';
 import { hasRunRules, readRules, Rules } from '../rows/rules-row';
 import { resultsOf } from '../runs/stored-run';
 import { ownedStream, removeOwnedStream } from './owned-streams';
+import { comparesOnlyIds, type Selector, selectorOf, selects } from './selector';
 
 type Row = readonly [key: Uint8Array, value: Uint8Array];
 
@@ -65,9 +66,6 @@ const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
  * Marks record the erased ids and deletions until the idempotency records that refer to them are found.
  */
 export class RemovalStep {
-  private readonly where: readonly WhereCondition[];
-  /** The runs of the thread that is erased. */
-  private readonly runs: ObjectFilter | undefined;
   private spentBytes = 0;
 
   constructor(
@@ -75,12 +73,9 @@ export class RemovalStep {
     private readonly ns: OpenNamespace,
     private readonly erasure: Erasure,
     private readonly step: ErasureStepCommand & { readonly tsMs: number },
-    private readonly filter = new ObjectFilter(erasure.filter ?? {}),
-  ) {
-    const { where = [], runsOf: thread } = erasure.filter ?? {};
-    this.where = where;
-    if (thread !== undefined) this.runs = new ObjectFilter({ prefix: RUN_IDS.all, tags: { thread } });
-  }
+    /** A version matches if any of these selects it. */
+    private readonly selectors: readonly Selector[] = [selectorOf(erasure.filter ?? {})],
+  ) {}
 
   /** Updates the erasure, and returns the deletions for watchers. */
   run(): readonly ChangeBatch[] {
@@ -129,11 +124,8 @@ export class RemovalStep {
     const events: ChangeEvent[] = [];
     for (const [[key, value]] of this.scan(Table.heads)) {
       const [id, head] = [key.subarray(PREFIX_BYTES), new HeadRow(value)];
-      if (
-        !selects(this.filter, id, head.labels) &&
-        !this.belongsToErasedRun(id, head.labels, head.createdSeq)
-      )
-        continue;
+      const isSelected = this.selectors.some(({ objects }) => selects(objects, id, head.labels));
+      if (!isSelected && !this.belongsToErasedRun(id, head.labels, head.createdSeq)) continue;
       this.spend(head.jsonBytes);
       if (!this.matches(readVersion(state.rows, ns.number, head))) continue;
       events.push(
@@ -215,8 +207,9 @@ export class RemovalStep {
     const events = ownedStream(state.rows, owner);
     if (!events?.startsWith(RUN_IDS.events) || !hasRunRules(state.rows)) return;
     const { parent, children } = readLabels(owner.labels).tags;
-    const isOfThread =
-      selects(this.runs, owner.id, owner.labels) || matchesWholeThreads(erasure.filter ?? {});
+    const isOfThread = this.selectors.every(
+      ({ runs, filter }) => selects(runs, owner.id, owner.labels) || matchesWholeThreads(filter),
+    );
     if (!isOfThread || parent !== undefined) this.eraseLater(resultsOf(events.slice(RUN_IDS.events.length)));
     if (children !== undefined) this.eraseLater(`children of ${decodeUtf8(owner.id)}`);
   }
@@ -242,7 +235,7 @@ export class RemovalStep {
   }
 
   private belongsToErasedRun(id: Uint8Array, labels: Uint8Array, createdSeq: number): boolean {
-    if (selects(this.runs, id, labels)) return true;
+    if (this.selectors.some(({ runs }) => selects(runs, id, labels))) return true;
     const covers = (through: number): boolean => through === ANY_POSITION || through >= createdSeq;
     const parent = RUNS.matchesId(id) ? readLabels(labels).tags['parent'] : undefined;
     if (parent !== undefined) return covers(this.markOf(`children of ${RUN_IDS.run}${parent}`));
@@ -317,10 +310,10 @@ export class RemovalStep {
   /** `name` is an id as JSON. A filter on ids alone also covers those that were never written. */
   private isErasedId(name: string): boolean {
     if (this.markOf(name) > 0) return true;
-    const { digestsKeys, filter: { type, tags = {} } = {} } = this.erasure;
-    if (!digestsKeys || type !== undefined || Object.keys(tags).length + this.where.length > 0) return false;
+    if (!this.erasure.digestsKeys) return false;
     try {
-      return this.filter.matchesId(encodeUtf8(JSON.parse(name) as string));
+      const id = encodeUtf8(JSON.parse(name) as string);
+      return this.selectors.some((selector) => comparesOnlyIds(selector) && selector.objects.matchesId(id));
     } catch {
       // The quotes belong to other text.
       return false;
@@ -343,15 +336,21 @@ export class RemovalStep {
     if (seq <= this.markOf(JSON.stringify(id))) return true;
     // A record can outlive the retention of its version.
     if (seq > Math.min(this.ns.compactedThrough, this.erasure.id)) return false;
-    const { type, tags = {}, runsOf } = this.erasure.filter ?? {};
-    const stored = field('tags') as Record<string, unknown>;
-    if (this.runs?.matchesId(encodeUtf8(id)) && stored['thread'] === runsOf) return true;
-    return (
-      this.filter.matchesId(encodeUtf8(id)) &&
-      (type === undefined || type === field('type')) &&
-      Object.entries(tags).every(([name, wanted]) => stored[name] === wanted) &&
-      this.matchesBody(json, findValue(json, 0, ['body'])?.start ?? 0)
-    );
+    const stored = {
+      id: encodeUtf8(id),
+      type: field('type'),
+      tags: field('tags') as Record<string, unknown>,
+    };
+    return this.selectors.some(({ filter, objects, runs }) => {
+      const { type, tags = {}, runsOf } = filter;
+      if (runs?.matchesId(stored.id) && stored.tags['thread'] === runsOf) return true;
+      return (
+        objects.matchesId(stored.id) &&
+        (type === undefined || type === stored.type) &&
+        Object.entries(tags).every(([name, wanted]) => stored.tags[name] === wanted) &&
+        this.matchesBody(filter, json, findValue(json, 0, ['body'])?.start ?? 0)
+      );
+    });
   }
 
   /** The record of a put lacks its content. If the history lacks it too, the filter on ids alone decides. */
@@ -359,7 +358,10 @@ export class RemovalStep {
     if (seq <= this.markOf(JSON.stringify(id))) return true;
     if (seq > Math.min(this.ns.compactedThrough, this.erasure.id)) return false;
     const idBytes = encodeUtf8(id);
-    return this.filter.matchesId(idBytes) && this.headOf(idBytes)?.commitSeq !== seq;
+    return (
+      this.selectors.some(({ objects }) => objects.matchesId(idBytes)) &&
+      this.headOf(idBytes)?.commitSeq !== seq
+    );
   }
 
   /** Objects that were created after the request never match. */
@@ -367,12 +369,15 @@ export class RemovalStep {
     if (!change.isPut || change.createdSeq > this.erasure.id) return false;
     const { id, labels } = change;
     if (this.belongsToErasedRun(id, labels, change.createdSeq)) return true;
-    return selects(this.filter, id, labels) && this.matchesBody(change.json, change.body.start);
+    return this.selectors.some(
+      ({ filter, objects }) =>
+        selects(objects, id, labels) && this.matchesBody(filter, change.json, change.body.start),
+    );
   }
 
-  private matchesBody(json: Uint8Array, start: number): boolean {
-    this.spend(costOf(this.where) * json.length);
-    return meets(json, start, this.where);
+  private matchesBody({ where = [] }: ErasureFilter, json: Uint8Array, start: number): boolean {
+    this.spend(costOf(where) * json.length);
+    return meets(json, start, where);
   }
 
   /** `name` is an id as JSON, the commit position of a deletion, or names a run's results or children. */
@@ -418,10 +423,6 @@ export class RemovalStep {
     this.spentBytes += bytes;
     this.state.workBytes += bytes;
   }
-}
-
-function selects(filter: ObjectFilter | undefined, id: Uint8Array, labels: Uint8Array): boolean {
-  return filter !== undefined && filter.matchesId(id) && filter.matchesLabels(labels);
 }
 
 function placeOf([key]: Row): string {

@@ -146,3 +146,17 @@ it('empties an index that was being dropped', () => {
   erase(store)(snapshot);
   expect(allRows(snapshot)).not.toContain(SECRET);
 });
+
+it('applies many erasures in few passes', () => {
+  const snapshot = started();
+  const users = Array.from({ length: 200 }, (_, at) => `${SECRET}-${at}`);
+  for (const user of users) write(snapshot, ns, put(user, user));
+  const selections = users.map((user, at) => ({
+    id: 1_000 + at,
+    filter: at % 2 ? { tags: { user } } : { ids: { gte: user, lte: user } },
+  }));
+  const steps = Array.from(new SnapshotErasure(snapshot, ns, sha256).run(selections));
+  expect(steps.length).toBeLessThan(20);
+  expect(allRows(snapshot)).not.toContain(SECRET);
+  expect(historyOf(snapshot, 'first')).toHaveLength(1);
+});

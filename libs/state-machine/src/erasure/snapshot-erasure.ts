@@ -2,8 +2,9 @@ import { decodeUtf8, encodeUtf8 } from '#codec';
 import type { CommitSeq, ErasureFilter } from '#contracts';
 import { BatchState, type OpenNamespace } from '../batch/batch-state';
 import { encodeCounters, readApplied } from '../rows/counters';
-import { type Erasure, erasureKey, readErasures } from '../rows/erasure-rows';
+import { type Erasure, erasureKey, isRemoving, readErasures } from '../rows/erasure-rows';
 import { RemovalStep } from './removal-step';
+import { type Selector, selectorOf } from './selector';
 import { sweepDraft } from '../forks/drafts';
 import { draftNumbers, readDraft } from '../rows/fork-rows';
 import { NO_VALUE, Table } from '../store/format';
@@ -26,6 +27,8 @@ export interface ErasureSelection {
 }
 
 const STEP = { limit: 256, limitBytes: 1_048_576 } as const;
+/** Each row of a step is compared with this many filters at most. */
+const FILTERS_PER_PASS = 128;
 /** Rows with this first byte are not part of a snapshot. */
 const OWN_ROWS = 0xfe;
 
@@ -105,15 +108,23 @@ export class SnapshotErasure {
   *run(selections: readonly ErasureSelection[]): Generator<void, void> {
     yield* this.removeDrafts();
     if (this.before === undefined) return;
-    const pending = readErasures(this.store, this.before.number).flatMap(({ id, filter }) =>
-      filter === undefined ? [] : [{ id, filter }],
-    );
-    const others = selections.filter(({ id }) => !pending.some((one) => one.id === id));
+    const pending = readErasures(this.store, this.before.number).filter(({ filter }) => filter !== undefined);
+    const pendingIds = new Set(pending.map(({ id }) => id));
+    const others = selections.filter(({ id }) => !pendingIds.has(id));
+    // Queued erasures have left only their marks, which any pass removes.
+    const unfinished = pending.filter((erasure, at) => at === 0 || isRemoving(erasure));
     let erased = pending.length;
-    for (const selection of [...pending, ...others]) erased += yield* this.remove(selection);
+    for (const { id, filter = {} } of [...unfinished, ...others.filter(({ id }) => id <= this.commitSeq)])
+      erased += yield* this.remove(id, [selectorOf(filter)]);
+    // Erasures that began after the snapshot cover all its objects, so they can share a pass.
+    const later = others.filter(({ id }) => id > this.commitSeq);
+    for (let at = 0; at < later.length; at += FILTERS_PER_PASS) {
+      const selectors = later.slice(at, at + FILTERS_PER_PASS).map(({ filter }) => selectorOf(filter));
+      erased += yield* this.remove(Number.MAX_SAFE_INTEGER, selectors);
+    }
     if (this.hasMarks) {
       const marked = new MarkedIds((id) => this.isMarked(id));
-      erased += yield* this.remove({ id: Number.MAX_SAFE_INTEGER, filter: {} }, marked);
+      erased += yield* this.remove(Number.MAX_SAFE_INTEGER, [selectorOf({}, marked)]);
     }
     if (erased === 0) return;
     yield* this.emptyUnfinishedIndexes();
@@ -121,10 +132,9 @@ export class SnapshotErasure {
   }
 
   /** Returns the number of erased versions. */
-  private *remove({ id, filter }: ErasureSelection, ids?: ObjectFilter): Generator<void, number> {
+  private *remove(id: number, selectors: readonly Selector[]): Generator<void, number> {
     const erasure: Erasure = {
       id,
-      filter,
       startedMs: 0,
       phase: 'objects',
       from: '',
@@ -146,7 +156,7 @@ export class SnapshotErasure {
           tsMs: state.counters.lastTsMs,
           ...STEP,
         } as const;
-        new RemovalStep(state, ns, erasure, step, ids).run();
+        new RemovalStep(state, ns, erasure, step, selectors).run();
       });
       yield;
     }
@@ -185,7 +195,7 @@ export class SnapshotErasure {
   }
 
   /** Takes back the positions of the deletions, which are erased too, and removes the completed erasures. */
-  private finish({ commitSeq }: NamespaceRow, completed: readonly ErasureSelection[]): void {
+  private finish({ commitSeq }: NamespaceRow, completed: readonly Erasure[]): void {
     this.change(({ rows, counters }, ns) => {
       counters.commitSeq = this.commitSeq;
       ns.commitSeq = commitSeq;

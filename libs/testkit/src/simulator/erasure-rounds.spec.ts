@@ -1,4 +1,4 @@
-import { type ErasureStatus, LIMITS } from '#contracts';
+import type { ErasureStatus } from '#contracts';
 import { receiptDueMs } from '#state-machine';
 import { LIMITS_OF_A_RUN } from './node-settings';
 import { QuietCluster } from './quiet-cluster';
@@ -6,8 +6,8 @@ import { QuietCluster } from './quiet-cluster';
 const NS = 'agent://people';
 const TIMEOUT = { timeoutMs: 5_000 };
 const DAY_MS = 86_400_000;
-/** More than a byte can count. */
-const QUEUED = Number(process.env['QUEUED_ERASURES'] ?? 2.7 * LIMITS.pendingErasures);
+/** More than the limit of a namespace, and than a byte can count. */
+const QUEUED = 270;
 
 const { erasureRoundsPerDay } = LIMITS_OF_A_RUN.node;
 beforeAll(() => Object.assign(LIMITS_OF_A_RUN.node, { erasureRoundsPerDay: 1 }));
