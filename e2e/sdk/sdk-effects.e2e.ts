@@ -26,6 +26,35 @@ it.each([
   expect(run.shown).toEqual(shown);
 });
 
+it.each([
+  ['directly after the wait', ['a', 'b']],
+  ['only in part', ['new', 'a']],
+  ['after a test of isReplaying', ['new', 'a', 'b']],
+])('keeps new output that equals skipped output %s', async (when, later) => {
+  const run = await finished(async (run) => {
+    const skips = when.includes('isReplaying') ? run.isReplaying : run.answers.size > 0;
+    for (const data of skips ? [] : ['a', 'b']) await run.emit(data);
+    await run.ask('ok');
+    for (const data of later) await run.emit(data);
+  });
+  expect(run.shown).toEqual(['a', 'b', ...later]);
+});
+
+it('shows the output of a branch once, although its replays are slower than the last wait', async () => {
+  // The order in which the steps of two branches reach the context.
+  const attempts = [
+    ['slow 1', 'slow 2', 'first?'],
+    ['first?', 'approved', 'slow 1', 'shipped', 'second?', 'slow 2'],
+    ['first?', 'approved', 'shipped', 'second?', 'rated', 'slow 1', 'slow 2'],
+  ];
+  const handler: RunHandler = async ({ emit, ask, attempt }) => {
+    for (const step of attempts[attempt - 1]!) await (step.endsWith('?') ? ask(step) : emit(step));
+    if (attempt < attempts.length) throw new TypeError('a bug');
+  };
+  const run = await finished(handler, { suspendAfterSeconds: 60 });
+  expect(run.shown).toEqual(['slow 1', 'slow 2', 'approved', 'shipped', 'rated']);
+});
+
 class Declined extends TypeError {
   readonly response = new Response('', { status: 402 });
   isDeclined(): boolean {

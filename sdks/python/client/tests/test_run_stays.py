@@ -435,3 +435,33 @@ def test_more_threads_can_wait_than_the_default_executor_has(url):
                 await runs.wait((await runs.send(thread, None)).id, timeout_seconds=40)
 
     asyncio.run(main())
+
+
+def test_the_output_of_a_branch_is_shown_once_although_its_replays_are_slower_than_the_last_wait(url):
+    # The order in which the steps of two branches reach the context.
+    attempts = [
+        ["slow 1", "slow 2", "first?"],
+        ["first?", "approved", "slow 1", "shipped", "second?", "slow 2"],
+        ["first?", "approved", "shipped", "second?", "rated", "slow 1", "slow 2"],
+    ]
+
+    async def handle(run):
+        for step in attempts[run.attempt - 1]:
+            await (asyncio.ensure_future(run.ask(step)) if step.endswith("?") else run.emit(step))
+        if run.attempt < len(attempts):
+            raise ConnectionError
+
+    assert finished(url, handle)[1] == ["slow 1", "slow 2", "approved", "shipped", "rated"]
+
+
+@pytest.mark.parametrize(("sign", "later"), [("same task", "ab"), ("only a part", "a"), ("is_replaying", "ab")])
+def test_new_output_can_equal_skipped_output(url, sign, later):
+    async def handle(run):
+        skips = run.is_replaying if sign == "is_replaying" else run.answers
+        for data in "" if skips else "ab":
+            await run.emit(data)
+        await (run.ask("ok") if sign == "same task" else asyncio.ensure_future(run.ask("ok")))
+        for data in later:
+            await run.emit(data)
+
+    assert finished(url, handle, suspend_after_seconds=0)[1] == ["a", "b", *later]

@@ -118,6 +118,7 @@ export class Attempt {
         return driver.isEnding;
       },
       get isReplaying(): boolean {
+        output.missing.dismiss();
         return journal.isReplaying;
       },
       get output(): readonly OutputEvent[] {

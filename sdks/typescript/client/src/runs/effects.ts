@@ -186,7 +186,7 @@ export class Effects {
     for (const place of nested) {
       journal.skipped.add(place);
       journal.reach(place, effects);
-      if (output.reach(place)) output.passLastWait();
+      if (output.reach(place)) output.passLastWait(place);
     }
   }
 

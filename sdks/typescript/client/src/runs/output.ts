@@ -1,6 +1,7 @@
 // The events of a run. The output before its last wait stays valid, so a replay must not append that again.
 import { parseJson, stringifyJson } from '../json.js';
 import { placeOf } from './journal.js';
+import { MissingOutput, offsetAfterMoves } from './missing-output.js';
 import { isRefusedContent, type Message, type Reports } from './outbox.js';
 import type { ClaimedRun, OffsetRange, StoredNote, StoredQuestion } from './routes.js';
 import { type OutputEvent, type RunEvent, type RunQuestion, validOutput } from './run.js';
@@ -30,6 +31,7 @@ export function rangesOf({ output }: Effect): readonly OffsetRange[] {
 export class Output {
   /** The events of all attempts, including those that are not committed yet. */
   readonly events: RunEvent[] = [];
+  readonly missing = new MissingOutput();
   private stepOf: (() => string | undefined) | undefined;
   /** The output of earlier attempts that stays valid. */
   private kept: ReadonlySet<RunEvent> = new Set();
@@ -62,9 +64,10 @@ export class Output {
     if (lastWait?.place && lastWait.offset >= offset) lastPlaces.add(lastWait.place);
     for (let at = offset - 1, event = events[at]; event?.type === 'waiting'; event = events[--at])
       lastPlaces.add(placeOf('question', event.data.id));
-    if (restart) this.restartOffset = offset;
+    const keptOffset = offsetAfterMoves(events, offset);
+    if (restart) this.restartOffset = keptOffset;
     this.parallelOffset = notes.find((note) => note.type === 'output')?.offset ?? Infinity;
-    const kept = validOutput(events).filter((event) => event.offset <= offset);
+    const kept = validOutput(events).filter((event) => event.offset <= keptOffset);
     this.kept = new Set(kept);
     for (const event of kept.reverse()) {
       const json = canonicalJson(event.data);
@@ -101,7 +104,7 @@ export class Output {
     return true;
   }
 
-  /** Returns the commit of the event; `undefined` if it is held back. */
+  /** Returns the commit of the event; `undefined` if it is held back or repeated. */
   emit(
     given: Omit<Message, 'type'>,
     effects: readonly Effect[],
@@ -109,9 +112,15 @@ export class Output {
   ): Promise<void> | undefined {
     const message = { type: 'output', data: given.data, step: given.step ?? this.stepOf?.() } as const;
     this.restart();
-    if (!this.held) return this.append(message, effects, isAwaited);
-    this.held.push({ message: parseJson(stringifyJson(message), true) as Message, effects });
-    return undefined;
+    if (this.held) {
+      this.held.push({ message: parseJson(stringifyJson(message), true) as Message, effects });
+      return undefined;
+    }
+    const wasMissing = this.takeMissing(message.data);
+    if (wasMissing && !this.missing.isExpected) return undefined;
+    const stored = this.append(message, effects, isAwaited);
+    if (wasMissing) this.missing.repetitions.add(this.events.at(-1) as RunEvent);
+    return stored;
   }
 
   /** The server appends this event itself. */
@@ -123,8 +132,12 @@ export class Output {
   repeat(ranges: readonly OffsetRange[], effects: readonly Effect[]): void {
     for (const event of ranges.flatMap(([first, last]) => this.events.slice(first - 1, last))) {
       if (event.type !== 'output' || this.isRepeated(event.data, effects)) continue;
-      if (this.kept.has(event)) for (const { output } of effects) output.push(event);
-      else void this.emit({ data: event.data, step: this.stepOf?.() ?? event.step }, effects, false);
+      if (this.kept.has(event)) {
+        this.takeMissing(event.data);
+        for (const { output } of effects) output.push(event);
+      } else {
+        void this.emit({ data: event.data, step: this.stepOf?.() ?? event.step }, effects, false);
+      }
     }
   }
 
@@ -133,15 +146,20 @@ export class Output {
     if (!this.lastPlaces.has(place)) return false;
     const hasVaried = this.held !== undefined && this.held.length > 0;
     this.held = undefined;
-    if (hasVaried) this.passLastWait();
+    if (hasVaried) {
+      this.missing.dismiss();
+      this.passLastWait(place);
+    }
     return true;
   }
 
   /** From here on, output that equals an earlier event is new, unless a parallel branch has emitted that. */
-  passLastWait(): void {
+  passLastWait(place: string): void {
     if (this.held) return;
+    if (this.lastPlaces.has(place)) this.missing.excludeCaller();
     for (const [json, events] of this.unrepeated) {
       const parallel = events.filter(({ offset }) => offset > this.parallelOffset);
+      this.missing.add(json, events.length - parallel.length);
       if (parallel.length > 0) this.unrepeated.set(json, parallel);
       else this.unrepeated.delete(json);
     }
@@ -161,15 +179,32 @@ export class Output {
     this.stepOf = stepOf ?? this.stepOf;
     this.held = undefined;
     this.unrepeated.clear();
+    this.missing.dismiss();
     const offsets = new Set(kept.map(({ offset }) => offset));
     this.kept = new Set(this.events.filter(({ offset }) => offsets.has(offset)));
+    if (this.keepOnly(kept)) await this.reports.flush();
+  }
+
+  /** Returns whether the value was missing. The last one proves that the others were repetitions, too. */
+  private takeMissing(data: unknown): boolean {
+    const { missing } = this;
+    const wasMissing = missing.isExpected && missing.take(canonicalJson(data));
+    const isComplete = missing.repetitions.size > 0 && !missing.isExpected;
+    if (wasMissing && isComplete)
+      this.keepOnly(validOutput(this.events).filter((event) => !missing.repetitions.has(event)));
+    return wasMissing;
+  }
+
+  /** Voids all other output. Returns whether it has appended events. */
+  private keepOnly(kept: readonly OutputEvent[]): boolean {
+    const offsets = new Set(kept.map(({ offset }) => offset));
     const voided = validOutput(this.events).find(({ offset }) => !offsets.has(offset));
-    if (!voided && this.restartOffset === undefined) return;
+    if (!voided && this.restartOffset === undefined) return false;
     const offset = (this.restartOffset = voided ? voided.offset - 1 : this.events.length);
     this.restart();
     for (const { type, data, step } of kept.filter((event) => event.offset > offset))
       void this.append({ type, data, step });
-    await this.reports.flush();
+    return true;
   }
 
   /** Each event stays the same object, so that handlers can keep those of `output` in a set. */

@@ -175,7 +175,7 @@ export class Waits {
     try {
       const outcome = await driver.call({ id, kind, name, place, errorPlace, lane, rule, suspends }, start);
       if (outcome === errorPlace) throw refusal;
-      if ((this.orders.get(place) ?? 0) >= this.lastStoredOrder) output.passLastWait();
+      if ((this.orders.get(place) ?? 0) >= this.lastStoredOrder) output.passLastWait(place);
     } finally {
       isOver = true;
       this.open.delete(id);

@@ -11,6 +11,7 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from .._concurrency.per_loop import has_running_loop
 from .._concurrency.alarms import Alarms
 from .._concurrency.runtimes import complete, result_of
 
@@ -70,6 +71,11 @@ class _TaskWaiter:
         finally:
             if timer:
                 timer.cancel()
+
+
+def current_caller() -> object:
+    """Returns the running task, or else the thread."""
+    return asyncio.current_task() if has_running_loop() else threading.current_thread()
 
 
 def start_task(work: Coroutine[Any, Any, Any]) -> asyncio.Task[Any]:

@@ -10,6 +10,7 @@ from typing import Any
 
 from ..streams._content import json_bytes
 from ._journal import place_of
+from ._missing_output import MissingOutput, offset_after_moves
 from ._outbox import Item, Reports, is_refused_content
 from ._routes import ClaimedRun
 from ._run import RunEvent, valid_output
@@ -43,6 +44,7 @@ class Output:
     """Callers that change it hold the lock."""
 
     def __init__(self, reports: Reports) -> None:
+        self.missing = MissingOutput()
         self._reports = reports
         self._all: list[_Event] = []
         self._step_of: Callable[[], str | None] = lambda: None
@@ -83,6 +85,7 @@ class Output:
             if event.type != "waiting":
                 break
             self._last_places.add(place_of("question", event.data["id"]))
+        offset = offset_after_moves(events, offset)
         self._restart_offset = offset if claimed.fields["restart"] else None
         self._parallel_offset = next((note["offset"] for note in notes if note["type"] == "output"), math.inf)
         for event in reversed(valid_output(events)):
@@ -117,14 +120,20 @@ class Output:
         return True
 
     def emit(self, data: Any, step: str | None, effects: Sequence[Effect], is_awaited: bool) -> Item | None:
-        """Returns ``None`` if the event is held back."""
+        """Returns ``None`` if the event is held back or repeated."""
         step = step or self._step_of()
         content = json_bytes({"type": "output", "data": data, **({"step": step} if step else {})})
         self.restart()
-        if self._held is None:
-            return self._append(content, effects, is_awaited)
-        self._held.append((content, effects))
-        return None
+        if self._held is not None:
+            self._held.append((content, effects))
+            return None
+        was_missing = self._take_missing(data)
+        if was_missing and not self.missing.is_expected:
+            return None
+        item = self._append(content, effects, is_awaited)
+        if was_missing:
+            self.missing.repetitions.add(self._all[-1])
+        return item
 
     def add_question(self, id: str, data: Any) -> None:
         """The server appends this event itself."""
@@ -138,7 +147,9 @@ class Output:
                 continue
             if not event.is_kept:
                 self.emit(message.get("data"), self._step_of() or message.get("step"), effects, False)
-            for effect in effects if event.is_kept else ():
+                continue
+            self._take_missing(message.get("data"))
+            for effect in effects:
                 effect.output.append(event)
 
     def ranges_of(self, effect: Effect) -> list[list[int]]:
@@ -157,7 +168,9 @@ class Output:
             return False
         has_varied = bool(self._held)
         self._held = None
+        self.missing.exclude_caller()
         if has_varied:
+            self.missing.dismiss()
             self.pass_last_wait()
         return True
 
@@ -166,6 +179,7 @@ class Output:
         if self.is_holding:
             return
         for text, offsets in [*self._unrepeated.items()]:
+            self.missing.add(text, sum(offset <= self._parallel_offset for offset in offsets))
             offsets[:] = [offset for offset in offsets if offset > self._parallel_offset]
             if not offsets:
                 del self._unrepeated[text]
@@ -186,10 +200,25 @@ class Output:
         self._step_of = step_of or self._step_of
         self._held = None
         self._unrepeated.clear()
-        events = self.events
+        self.missing.dismiss()
         offsets = {event.offset for event in kept}
         for offset, stored in enumerate(self._stored(), 1):
             stored.is_kept = offset in offsets
+        return self._keep_only(kept)
+
+    def _take_missing(self, data: Any) -> bool:
+        """Returns whether the value was missing. The last one proves that the others were repetitions, too."""
+        missing = self.missing
+        was_missing = missing.is_expected and missing.take(canonical_json(data))
+        if was_missing and missing.repetitions and not missing.is_expected:
+            repeated = {offset for offset, event in enumerate(self._stored(), 1) if event in missing.repetitions}
+            self._keep_only([event for event in valid_output(self.events) if event.offset not in repeated])
+        return was_missing
+
+    def _keep_only(self, kept: Sequence[RunEvent]) -> bool:
+        """Voids all other output. Returns whether it has appended events."""
+        events = self.events
+        offsets = {event.offset for event in kept}
         voided = [event.offset for event in valid_output(events) if event.offset not in offsets]
         if not voided and self._restart_offset is None:
             return False

@@ -75,6 +75,7 @@ class _Context:
     @property
     def is_replaying(self) -> bool:
         """Whether earlier attempts have left answers or results of ``once`` that this one has not reached yet."""
+        self._attempt.output.missing.dismiss()
         return self._attempt.journal.is_replaying
 
     def raise_if_interrupted(self) -> None:
