@@ -17,6 +17,8 @@ export interface Call extends CallEvent, Moment {
   readonly isDuplicate: boolean;
 }
 
+export const isWait = ({ kind }: CallEvent): boolean => kind !== 'once';
+
 /** An error or a cancellation. It is final once its branch has continued. Until then, a failed attempt revokes it. */
 export interface Setback extends Moment {
   readonly call: Call;

@@ -3,8 +3,9 @@
 // One `once`: the event `call` opens it. Without a stored outcome, the action `start` calls its function, and `finish`
 // reports that the result is durable. The action `deliver` returns the result. That waits until the handler has settled
 // after the previous outcome, and in a replay for the events that the call's lane has recorded before it.
-import { type Blocked, Calls } from './calls.js';
-import type { Call, Moment, Setback } from './lane.js';
+import { failureOf, nameOf, patienceMs, stuck, STUCK_MARGIN_MS } from './blocked.js';
+import { Calls } from './calls.js';
+import { type Call, isWait, type Moment } from './lane.js';
 import {
   type CallEvent,
   type Closing,
@@ -14,12 +15,8 @@ import {
   type ReplayEvent,
   ROOT_LANE,
 } from './messages.js';
+import { Timeouts } from './timeouts.js';
 
-/** A replay is stuck if a recorded event takes this much longer than it did. */
-const STUCK_FACTOR = 1.5;
-const STUCK_MARGIN_MS = 3_000;
-/** The first delay of the replay after an error that may be a timeout around a wait. */
-const TIMEOUT_REPLAY_MS = 1_000;
 /** An outcome waits for at most so many commits of output, so that a branch that only emits can't delay it indefinitely. */
 const COMMITS_PER_OUTCOME = 32;
 
@@ -44,10 +41,10 @@ export class ReplayMachine {
   private closing: Closing | undefined;
   private result: EndEvent | undefined;
   private hasRefusedCall = false;
-  /** The cancellations that were no reaction to an outcome. */
-  private readonly timedOut: Setback[] = [];
-  /** The open waits for which a function of `once` may have timed out. */
-  private readonly cutOff: Call[] = [];
+  private readonly timeouts = new Timeouts(this.calls, () => ({
+    tick: this.now.tick,
+    reactsTo: this.reactsTo,
+  }));
   /** A call has timed out that had an outcome in an earlier attempt. The handler must not continue from that. */
   private overtaken: Closing | undefined;
 
@@ -150,8 +147,7 @@ export class ReplayMachine {
     if (this.reactsTo) calls.markUnhandled(causes, this.now.tick);
     // The code after a block continues without a `deliver`.
     if (!calls.open.has(id)) this.unsettle('other');
-    for (const call of outcome?.error ? calls.open.values() : [])
-      if (calls.work.ancestorsOf(call.id).includes(id) && this.mayHaveTimedOut(call)) this.cutOff.push(call);
+    if (outcome?.error) this.timeouts.addFailure(id);
     calls.finish(id, outcome, causes);
   }
 
@@ -172,7 +168,7 @@ export class ReplayMachine {
     this.unpublished.add(call.kind);
     this.calls.cancel(call, this.now);
     const setback = lane.setbacks.get(id);
-    if (isTimeout && setback) this.timedOut.push(setback);
+    if (isTimeout && setback) this.timeouts.addCancellation(setback);
   }
 
   private onTimer(): void {
@@ -209,49 +205,13 @@ export class ReplayMachine {
     this.result = event;
     if (event.causes) {
       if (this.reactsTo) this.calls.markUnhandled(event.causes, this.now.tick);
-      this.closing = (event.mayBeTimeout && this.afterTimeout(event.causes)) || { as: 'result' };
+      this.closing = this.timeouts.closingAfter(event, this.suspendAfterMs > 0) ?? { as: 'result' };
     } else if (!this.hasRefusedCall) {
       const required = this.calls.lane(ROOT_LANE).requiredBefore();
       const divergence = required && ({ as: 'divergence', expected: nameOf(required.call) } as const);
       this.closing = this.overtaken ?? divergence ?? { as: 'result' };
       this.calls.abortAbandoned();
     }
-  }
-
-  /** A timeout around a wait is no failure. Programs of 0.3 have such timeouts, which never fired. */
-  private afterTimeout(causes: readonly number[]): Closing | undefined {
-    const { calls } = this;
-    const current = new Set(calls.setbacks);
-    const isInCause = (call: Call): boolean =>
-      calls.work.ancestorsOf(call.id).some((id) => causes.includes(id));
-    // A function of `once` that has failed has revoked the setbacks inside it.
-    const cancelled = this.timedOut
-      .filter((setback) => !setback.isFollowed && (current.has(setback) || isInCause(setback.call)))
-      .map(({ call }) => call);
-    const reopened = cancelled.filter(isWait);
-    // The error of a function can be such a timeout only if the function has a wait inside.
-    const aroundWaits = [...reopened, ...this.cutOff].flatMap(({ id }) => calls.work.ancestorsOf(id));
-    if (!causes.every((id) => aroundWaits.includes(id))) return undefined;
-    // A timeout of a working function counts, unless a person may be about to answer.
-    const waits = [...reopened, ...calls.open.values()].filter(isWait);
-    const waiting = waits.flatMap(({ id }) => [id, ...calls.work.ancestorsOf(id)]);
-    const hasCutWork = cancelled.some(({ id }) => !waiting.includes(id));
-    if (hasCutWork && waits.every(({ kind }) => kind !== 'question')) return undefined;
-    const wasWaiting =
-      causes.length > 0 || [...calls.open.values()].some((call) => this.mayHaveTimedOut(call));
-    if (reopened.length === 0 && !wasWaiting) return undefined;
-    for (const call of reopened) calls.start(call);
-    // Otherwise, the error may come from a parallel branch, which needs another attempt before the wait is over.
-    const hadOnlyWaits = reopened.length > 0 && reopened.length === cancelled.length;
-    if (hadOnlyWaits || this.suspendAfterMs === 0) return { as: 'suspension', eachAnswer: true };
-    return { as: 'handover', delayMs: TIMEOUT_REPLAY_MS };
-  }
-
-  /** Whether the error that has just ended the handler or a function may be that of a timer which raced this open call. */
-  private mayHaveTimedOut(call: Call): boolean {
-    if (!isWait(call) || this.calls.mayHaveLostRace(call) || this.reactsTo === 'outcome') return false;
-    // Otherwise, the error has just ended a block. Only a block around the wait can have timed out for it.
-    return this.reactsTo === undefined || (call.parent !== undefined && call.tick < this.now.tick);
   }
 
   private advance(): void {
@@ -370,32 +330,4 @@ export class ReplayMachine {
   private clearTimer(): void {
     if (this.status !== 'waking') this.timer = undefined;
   }
-}
-
-const isWait = ({ kind }: Call): boolean => kind !== 'once';
-
-/** For example, `once "pay"`. */
-const nameOf = (key: string): string => key.replace(/^(\w+) ([^\n]*).*$/s, '$1 "$2"');
-
-function patienceMs(blocked: readonly Blocked[]): number {
-  let longestMs = 0;
-  for (const { note, state } of blocked) {
-    const recordedMs = (state === 'new' ? note.required?.ms : note.ms) ?? 0;
-    longestMs = Math.max(longestMs, Math.ceil(recordedMs * STUCK_FACTOR) + STUCK_MARGIN_MS);
-  }
-  return longestMs;
-}
-
-/** Returns the end of a replay that stays blocked in this way. */
-function failureOf(blocked: readonly Blocked[]): Closing | undefined {
-  const diverged = blocked.find(({ state }) => state === 'new');
-  if (diverged)
-    return { as: 'divergence', expected: nameOf(diverged.note.call), actual: nameOf(diverged.call.key) };
-  const ended = blocked.find(({ state }) => state === 'ended');
-  return ended && stuck(ended);
-}
-
-function stuck({ call, note }: Pick<Blocked, 'call' | 'note'>): Closing {
-  const event = note.type === 'cancel' ? 'cancellation' : note.type;
-  return { as: 'stuck', expected: `the ${event} of ${nameOf(note.call)}`, actual: nameOf(call.key) };
 }

@@ -7,12 +7,12 @@ has settled after the previous outcome, and in a replay for the events that the 
 
 from __future__ import annotations
 
-import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Literal, NamedTuple
 
-from .calls import Blocked, Calls
-from .lane import Call, Moment, Setback
+from .blocked import STUCK_MARGIN_MS, failure_of, name_of, patience_ms, stuck
+from .calls import Calls
+from .lane import Moment
 from .messages import (
     ROOT_LANE,
     Action,
@@ -32,12 +32,8 @@ from .messages import (
     Start,
     Timer,
 )
+from .timeouts import Tick, Timeouts
 
-# A replay is stuck if a recorded event takes this much longer than it did.
-_STUCK_FACTOR = 1.5
-_STUCK_MARGIN_MS = 3_000
-# The first delay of the replay after an error that may be a timeout around a wait.
-_TIMEOUT_REPLAY_MS = 1_000
 # An outcome waits for at most so many commits of output, so that a branch that only emits can't delay it indefinitely.
 _COMMITS_PER_OUTCOME = 32
 
@@ -70,10 +66,7 @@ class ReplayMachine:
         """Set once only running functions may start more work."""
         self._result: End | None = None
         self._has_refused_call = False
-        self._timed_out: list[Setback] = []
-        """The cancellations that were no reaction to an outcome."""
-        self._cut_off: list[Call] = []
-        """The open waits for which a function of ``once`` may have timed out."""
+        self._timeouts = Timeouts(self._calls, lambda: Tick(self._now.tick, self._reacts_to))
         self._overtaken: Close | None = None
         """A call has timed out that had an outcome in an earlier attempt. The handler must not continue from that."""
         for note in notes:
@@ -187,8 +180,7 @@ class ReplayMachine:
         if event.id not in calls.open:
             self._unsettle("other")
         if event.outcome and event.outcome.error:
-            inside = [call for call in calls.waits if event.id in calls.work.ancestors_of(call.id)]
-            self._cut_off += filter(self._may_have_timed_out, inside)
+            self._timeouts.add_failure(event.id)
         calls.finish(event.id, event.outcome, event.causes)
 
     def _admits(self, parent: int | None) -> bool:
@@ -203,12 +195,12 @@ class ReplayMachine:
         is_timeout = self._reacts_to != "outcome"
         recorded = lane.recording.of(call.key).end
         if is_timeout and recorded and recorded.note["type"] == "outcome":
-            self._overtaken = _stuck(call, recorded.note)
+            self._overtaken = stuck(call, recorded.note)
         self._unsettle("other")
         self._unpublished.add(call.kind)
         self._calls.cancel(call, self._now)
         if is_timeout and id in lane.setbacks:
-            self._timed_out.append(lane.setbacks[id])
+            self._timeouts.add_cancellation(lane.setbacks[id])
 
     def _on_timer(self) -> None:
         # While the handler waits for a slot, a block may already work.
@@ -248,52 +240,12 @@ class ReplayMachine:
         if event.causes is not None:
             if self._reacts_to:
                 self._calls.mark_unhandled(event.causes, self._now.tick)
-            after_timeout = self._after_timeout(event.causes) if event.may_be_timeout else None
-            self._closing = after_timeout or Close("result")
+            self._closing = self._timeouts.closing_after(event, self._suspend_after_ms > 0) or Close("result")
         elif not self._has_refused_call:
             required = self._calls.lane(ROOT_LANE).required_before()
-            divergence = Close("divergence", expected=_name_of(required["call"])) if required else None
+            divergence = Close("divergence", expected=name_of(required["call"])) if required else None
             self._closing = self._overtaken or divergence or Close("result")
             self._calls.abort_abandoned()
-
-    def _after_timeout(self, causes: Sequence[int]) -> Close | None:
-        """A timeout around a wait is no failure. Programs of 0.3 have such timeouts, which never fired."""
-        calls = self._calls
-        current = {*calls.setbacks}
-
-        def is_in_cause(call: Call) -> bool:
-            return any(id in causes for id in calls.work.ancestors_of(call.id))
-
-        # A function of ``once`` that has failed has revoked the setbacks inside it.
-        unfollowed = [setback for setback in self._timed_out if not setback.is_followed]
-        cancelled = [setback.call for setback in unfollowed if setback in current or is_in_cause(setback.call)]
-        reopened = [call for call in cancelled if call.is_wait]
-        # The error of a function can be such a timeout only if the function has a wait inside.
-        around_waits = {id for call in (*reopened, *self._cut_off) for id in calls.work.ancestors_of(call.id)}
-        if not around_waits.issuperset(causes):
-            return None
-        # A timeout of a working function counts, unless a person may be about to answer.
-        waits = [*reopened, *calls.waits]
-        waiting = {id for call in waits for id in (call.id, *calls.work.ancestors_of(call.id))}
-        if any(call.id not in waiting for call in cancelled) and all(call.kind != "question" for call in waits):
-            return None
-        was_waiting = bool(causes) or any(map(self._may_have_timed_out, calls.waits))
-        if not reopened and not was_waiting:
-            return None
-        for call in reopened:
-            calls.start(call)
-        # Otherwise, the error may come from a parallel branch, which needs another attempt before the wait is over.
-        had_only_waits = bool(reopened) and len(reopened) == len(cancelled)
-        if had_only_waits or self._suspend_after_ms == 0:
-            return Close("suspension", each_answer=True)
-        return Close("handover", delay_ms=_TIMEOUT_REPLAY_MS)
-
-    def _may_have_timed_out(self, wait: Call) -> bool:
-        """Whether the error that has just ended the handler or a function may be a timeout of this open wait."""
-        if self._calls.may_have_lost_race(wait) or self._reacts_to == "outcome":
-            return False
-        # Otherwise, the error has just ended a block. Only a block around the wait can have timed out for it.
-        return self._reacts_to is None or (wait.parent is not None and wait.at.tick < self._now.tick)
 
     def _advance(self) -> None:
         if self._status == "closed":
@@ -327,8 +279,8 @@ class ReplayMachine:
     def _limit_blocked_calls(self) -> None:
         """The ``hold`` of an adapter may wait for a blocked call that isn't visibly inside it."""
         blocked = [entry for entry in self._calls.blocked() if entry.call.lane != ROOT_LANE or entry.call.rule]
-        if failure := _failure_of(blocked):
-            self._set_timer(_patience_ms(blocked) + self._suspend_after_ms, failure)
+        if failure := failure_of(blocked):
+            self._set_timer(patience_ms(blocked) + self._suspend_after_ms, failure)
 
     @property
     def _must_publish(self) -> bool:
@@ -357,14 +309,14 @@ class ReplayMachine:
             return self._rest()
         waits = self._calls.waits
         blocked = [*self._calls.blocked()]
-        failure = _failure_of(blocked)
+        failure = failure_of(blocked)
         stay_ms = 0 if failure or any(call.suspends for call in waits) else self._suspend_after_ms
-        ms = max(stay_ms, _patience_ms(blocked))
+        ms = max(stay_ms, patience_ms(blocked))
         has_only_losers = stay_ms > 0 and all(map(self._calls.may_have_lost_race, waits))
         closing = failure or Close(
             "suspension",
             each_answer=any(not call.suspends for call in waits),
-            lost=_name_of(waits[0].key) if has_only_losers and waits else None,
+            lost=name_of(waits[0].key) if has_only_losers and waits else None,
         )
         if ms == 0:
             return self._close(closing)
@@ -380,7 +332,7 @@ class ReplayMachine:
         """If this worker has no slot for so long, another one can continue the run."""
         self._status = "waking"
         self._report("wake")
-        self._set_timer(max(self._suspend_after_ms, _STUCK_MARGIN_MS), Close("handover"))
+        self._set_timer(max(self._suspend_after_ms, STUCK_MARGIN_MS), Close("handover"))
 
     def _close(self, closing: Close) -> None:
         calls = self._calls
@@ -413,27 +365,3 @@ class ReplayMachine:
     def _clear_timer(self) -> None:
         if self._status != "waking":
             self._timer = None
-
-
-def _name_of(key: str) -> str:
-    """For example, ``once "pay"``."""
-    kind, _, name = key.partition("\n")[0].partition(" ")
-    return f'{kind} "{name}"'
-
-
-def _patience_ms(blocked: Sequence[Blocked]) -> int:
-    recorded = [note["required"]["ms"] if state == "new" else note.get("ms", 0) for _, note, state in blocked]
-    return math.ceil(max(recorded) * _STUCK_FACTOR) + _STUCK_MARGIN_MS if recorded else 0
-
-
-def _failure_of(blocked: Sequence[Blocked]) -> Close | None:
-    """Returns the end of a replay that stays blocked in this way."""
-    for call, note, state in blocked:
-        if state == "new":
-            return Close("divergence", expected=_name_of(note["call"]), actual=_name_of(call.key))
-    return next((_stuck(call, note) for call, note, state in blocked if state == "ended"), None)
-
-
-def _stuck(call: Call, note: Note) -> Close:
-    event = "cancellation" if note["type"] == "cancel" else note["type"]
-    return Close("stuck", expected=f"the {event} of {_name_of(note['call'])}", actual=_name_of(call.key))
