@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Client, type RunHandler, type Runs } from '../../sdks/typescript/client/src';
+import { Client, type RunContext, type RunHandler, type Runs } from '../../sdks/typescript/client/src';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { servedRun, whileServing } from '../launcher/served-run';
@@ -166,19 +166,33 @@ it.each(['its worker stops', 'it is evicted'])('replays a branch beside a questi
   ]);
 });
 
-it('keeps a question open if a timeout around it fails the attempt', async () => {
-  let hasTimedOut = false;
-  const handler: RunHandler = ({ id, ask }) =>
-    Promise.race([
-      ask('ok'),
-      hasTimedOut ? endless() : runs.wait(id).then(() => Promise.reject(new Error('too slow'))),
-    ]);
+type Limit = (run: RunContext, timer: () => Promise<never>) => Promise<unknown>;
+const limited: Limit = ({ ask }, timer) => Promise.race([ask('ok'), timer()]);
+
+it.each<[string, Limit, Error, number]>([
+  ['a timeout', limited, new Error('too slow'), 1],
+  ['a timeout in race', ({ ask, race }, timer) => race([ask('ok'), timer]), new Error('too slow'), 0],
+  [
+    'a timeout with a cleanup',
+    (run, timer) => limited(run, timer).finally(() => run.once('unlock', () => 1)),
+    new DOMException('too slow', 'TimeoutError'),
+    1,
+  ],
+])('keeps a question open if %s fails the attempt', async (_, limit, error, reportCount) => {
+  const onError = jest.fn();
+  let first: RunContext | undefined;
+  const handler: RunHandler = (run) =>
+    limit(run, () =>
+      run === (first ??= run) ? runs.wait(run.id).then(() => Promise.reject(error)) : endless(),
+    );
   const { id } = await runs.send('t', null);
-  await whileServing(runs, handler, { maxAttempts: 1 }, async () => {
-    await until('the timeout', () => (hasTimedOut = isWarned('too slow')));
+  await whileServing(runs, handler, { maxAttempts: 1, onError }, async () => {
+    await until('the timeout', () => first?.signal.aborted === true);
+    expect(await runs.get(id)).toMatchObject({ questions: [{ id: 'ok' }] });
     await runs.answer(id, 'ok', 7);
     expect(await runs.wait(id)).toMatchObject({ output: 7, attempts: 1 });
   });
+  expect(onError.mock.calls).toEqual(Array(reportCount).fill([error, id]));
 });
 
 it('warns of a suspension for a wait that has lost a race', async () => {

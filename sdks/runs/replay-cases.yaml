@@ -146,6 +146,32 @@
       - cancel 1; end causes=[] mayBeTimeout=true; finish 1 => abort 1; start 1; close suspension true
     - - outcome question ok; call 1 question ok => deliver 1
 
+- name: a cleanup after a timeout leaves the wait open, whether or not the timeout cancels that
+  attempts:
+    - - call 1 question ok; finish 1 => start 1; rest; timer 60000
+      - cancel 1; call 2 once unlock => abort 1; wake; timer 60000
+      - awake => start 2
+      - finish 2 once unlock; end causes=[] mayBeTimeout=true cleanupFrom=2; finish 1 => deliver 2; start 1; close suspension true
+    - - outcome once unlock; call 1 question ok; finish 1 => start 1; rest; timer 60000
+      - call 2 once unlock => wake; timer 60000
+      - awake; end causes=[] mayBeTimeout=true cleanupFrom=2 => deliver 2; rest; close handover 1000
+    - - outcome question ok; call 1 question ok => deliver 1
+      - call 2 once pay => start 2
+
+- name: a cleanup after a later error doesn't revoke a handled timeout
+  attempts:
+    - - call 1 question ok; finish 1 => start 1; rest; timer 60000
+      - cancel 1; call 2 once refund => abort 1; wake; timer 60000
+      - awake => start 2
+      - finish 2 once refund; call 3 once unlock => deliver 2; start 3
+      - finish 3 once unlock; end causes=[] mayBeTimeout=true cleanupFrom=3 => deliver 3; close result
+
+- name: output after an uncaught timeout doesn't delay the answer
+  attempts:
+    - - call 1 question ok; finish 1 => start 1; rest; timer 60000
+      - activity lane="" batch=1; end causes=[] mayBeTimeout=true => close handover 1000
+    - - outcome question ok; call 1 question ok => deliver 1
+
 - name: a stuck tool also gets an outcome that may release its missing call
   attempts:
     - - call 1 once a lane="/t"; call 2 once b lane="/t" => start 1; start 2

@@ -141,7 +141,16 @@ def test_a_repeated_sleep_waits_again(url, stay):
     asyncio.run(main())
 
 
+async def with_cleanup(run, work):
+    try:
+        return await work
+    finally:
+        await run.once("unlock", len)
+
+
 TIMEOUTS = {
+    "cleanup": lambda run, limited: with_cleanup(run, limited(run.ask("ok"))),
+    "inner cleanup": lambda run, limited: limited(with_cleanup(run, run.ask("ok"))),
     "wait": lambda run, limited: limited(run.ask("ok")),
     "around once": lambda run, limited: limited(run.once("step", lambda key: run.ask("ok"), thread=False)),
     "within once": lambda run, limited: run.once("step", lambda key: limited(run.ask("ok")), thread=False),

@@ -29,6 +29,10 @@ export function isPossibleTimeout(error: unknown, end: AttemptEnd): boolean {
   return !isBug && end.type === 'retry' && end.delay_seconds === undefined;
 }
 
+/** The name that `AbortSignal.timeout` and most libraries use. */
+export const isTimeoutError = (error: unknown): boolean =>
+  (Object(error) as Partial<Error>).name === 'TimeoutError' || isErrorOf(error, { name: 'TimeoutError' });
+
 /** A stuck replay is retried, because its machine or a request may only have been slow. */
 export function replayError(closing: Closing & { readonly as: 'divergence' | 'stuck' }): Error {
   const { expected, actual } = closing;

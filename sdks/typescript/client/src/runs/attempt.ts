@@ -2,7 +2,7 @@
 import { ChildRunError, RunInterrupted } from '../errors.js';
 import { jsonBytes } from '../streams/content.js';
 import { textOf } from '../work.js';
-import { endAfter, isPossibleTimeout, replayError } from './attempt-end.js';
+import { endAfter, isPossibleTimeout, isTimeoutError, replayError } from './attempt-end.js';
 import type { EmitOptions, RunContext } from './context.js';
 import { Driver, type DriverSettings, type OuterAction } from './driver.js';
 import { Effects } from './effects.js';
@@ -38,6 +38,7 @@ const LATE_CALLS = 1_000;
 
 export class Attempt {
   readonly driver: Driver;
+  outcome: Outcome = { output: null };
   private readonly parts: AttemptParts;
   private readonly effects: Effects;
   private readonly waits: Waits;
@@ -48,7 +49,6 @@ export class Attempt {
   private lateCalls = 0;
   /** The errors of values that are too large or not JSON. */
   private readonly refusals = new Set<unknown>();
-  private outcome: Outcome = { output: null };
 
   constructor(
     claimed: ClaimedRun,
@@ -169,7 +169,9 @@ export class Attempt {
     // An adapter leaves between two steps when its worker stops.
     if (driver.isEnding && causesOf(outcome.error).some((cause) => isErrorOf(cause, RunInterrupted))) return;
     const mayBeTimeout = isPossibleTimeout(outcome.error, this.failure(outcome.error, false));
-    driver.send({ type: 'end', causes: this.effects.callsBehind(outcome.error), mayBeTimeout });
+    // No timer fires in reaction to an outcome, so such a timeout was thrown before that call.
+    const cleanupFrom = driver.reactsToOutcome && isTimeoutError(outcome.error) ? 0 : undefined;
+    driver.send({ type: 'end', causes: this.effects.callsBehind(outcome.error), mayBeTimeout, cleanupFrom });
   }
 
   /** Returns the end of a closed attempt, or its error. */
@@ -184,8 +186,6 @@ export class Attempt {
         return { type: 'error', error: replayError(closing) };
       case 'handover':
         if (closing.delayMs === undefined || claimed.listener === undefined) return { type: 'hand_over' };
-        if ('error' in outcome)
-          warn(`its waits stay open, and it is replayed after this error: ${textOf(outcome.error)}`);
         return { type: 'hand_over', delay_seconds: closing.delayMs / 1_000 };
       case 'suspension':
         if (closing.lost !== undefined)
@@ -218,6 +218,8 @@ export class Attempt {
 
   private perform(action: OuterAction): void {
     switch (action.type) {
+      case 'start':
+        return void this.waits.reopen(action.id).catch((error: unknown) => this.driver.fail(error as Error));
       case 'note':
         return this.parts.journal.addNote(action.note);
       case 'keep':

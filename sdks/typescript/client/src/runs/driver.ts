@@ -27,7 +27,7 @@ export type Reason = keyof typeof REASONS;
 /** The actions that concern other parts of the attempt. */
 export type OuterAction = Extract<
   ReplayAction,
-  { readonly type: 'note' | 'keep' | 'drop' | 'abort' | 'publish' | 'rest' | 'wake' }
+  { readonly type: 'start' | 'note' | 'keep' | 'drop' | 'abort' | 'publish' | 'rest' | 'wake' }
 >;
 
 export interface DriverSettings {
@@ -88,6 +88,10 @@ export class Driver {
 
   get isEnding(): boolean {
     return this.isClosed || this.machine?.isEnding === true;
+  }
+
+  get reactsToOutcome(): boolean {
+    return this.machine?.reactsToOutcome === true;
   }
 
   get hasOpenCalls(): boolean {
@@ -231,7 +235,7 @@ export class Driver {
   private perform(action: ReplayAction): void {
     switch (action.type) {
       case 'start':
-        return this.pending.get(action.id)?.start();
+        return this.pending.has(action.id) ? this.pending.get(action.id)?.start() : this.onAction(action);
       case 'deliver':
         this.pending.get(action.id)?.deliver(action.place);
         this.pending.delete(action.id);

@@ -134,6 +134,8 @@ export class Turn {
     }
     const end = attempt.endOf(closing);
     if (end.type === 'error') return this.failure(end.error, false);
+    if (closing.as === 'handover' && closing.delayMs !== undefined && 'error' in attempt.outcome)
+      this.report('its waits stay open, and it is replayed after this error', attempt.outcome.error);
     try {
       if (end.type === 'done') jsonBytes(end.output);
       return end;

@@ -16,7 +16,7 @@ from .._calls import json_of
 from .._concurrency.per_loop import has_running_loop
 from .._concurrency.runtimes import complete
 from ..errors import RunFailed, RunInterrupted
-from ._attempt_end import end_after, may_be_timeout, replay_error
+from ._attempt_end import end_after, may_be_timeout, replay_error, uncaught_timeouts
 from ._callers import Callers
 from ._driver import Driver, DriverSettings
 from ._effects import Effects
@@ -86,7 +86,7 @@ class Attempt:
         self._early_outcomes: list[Outcomes] = []
         """The outcomes that have arrived before the journal was complete."""
         self._result: Any = None
-        self._error: BaseException | None = None
+        self.error: BaseException | None = None
         self._unencodable: list[BaseException] = []
         self._warnings: set[str] = set()
 
@@ -194,13 +194,14 @@ class Attempt:
             if driver.is_closed:
                 return
             self._result = result
-            self._error = error
+            self.error = error
             if error is None:
                 return driver.send(End())
             # An adapter leaves between two steps when its worker stops.
             is_leaving = driver.is_ending and any(isinstance(cause, RunInterrupted) for cause in causes_of(error))
             if not is_leaving:
-                driver.send(End(self.effects.calls_behind(error), may_be_timeout(error)))
+                cleanup_from = self.callers.first_call_during(uncaught_timeouts(error))
+                driver.send(End(self.effects.calls_behind(error), may_be_timeout(error), cleanup_from))
 
     def end_of(self, closing: Close) -> Mapping[str, Any] | BaseException:
         """Returns the end of a closed attempt, or its error. The caller holds the lock."""
@@ -213,8 +214,6 @@ class Attempt:
             case "handover":
                 if closing.delay_ms is None or not self.claimed.may_stay:
                     return {"type": "hand_over"}
-                if self._error is not None:
-                    self.warn(f"its waits stay open, and it is replayed after this error: {self._error!r}")
                 return {"type": "hand_over", "delay_seconds": closing.delay_ms / 1_000}
             case "suspension":
                 if self.effects.has_late_result:
@@ -227,7 +226,7 @@ class Attempt:
                 self._warn_of_unreached_effects()
                 return self._stay.suspension(bool(closing.each_answer))
             case "result":
-                return self._done() if self._error is None else self._error
+                return self._done() if self.error is None else self.error
 
     def failure(self, error: BaseException) -> Mapping[str, Any]:
         with self.lock:

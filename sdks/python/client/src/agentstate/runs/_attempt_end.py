@@ -43,6 +43,16 @@ def may_be_timeout(error: BaseException) -> bool:
     return not is_specific and any(isinstance(cause, _TIMEOUTS) for cause in causes_of(error, with_contexts=True))
 
 
+def uncaught_timeouts(error: BaseException) -> list[BaseException]:
+    """Returns the timeouts that have ended a handler unchanged, and the cancellations from which they arose."""
+    if isinstance(members := getattr(error, "exceptions", None), tuple):
+        return [timeout for member in members for timeout in uncaught_timeouts(member)]
+    chain: list[BaseException] = [error] if isinstance(error, _TIMEOUTS) else []
+    while chain and isinstance(context := chain[-1].__context__, asyncio.CancelledError):
+        chain.append(context)
+    return chain
+
+
 def replay_error(closing: Close) -> Exception:
     """A stuck replay is retried, because its machine or a request may only have been slow."""
     if closing.as_ == "stuck":

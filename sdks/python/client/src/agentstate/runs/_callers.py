@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from weakref import WeakKeyDictionary
 
@@ -31,6 +31,8 @@ class Callers:
         """The calls that earlier attempts have noted in the lane of the handler."""
         self._cancelled_lanes: set[str] = set()
         self._has_threads = False
+        self._unwinding: list[tuple[int, BaseException]] = []
+        """The calls of ``once`` in ``except`` or ``finally`` since the last wait, with the errors in flight."""
         self._driver = driver
         self._branches = WeakKeyDictionary[object, int]()
 
@@ -45,6 +47,10 @@ class Callers:
         driver = self._driver
         id = driver.next_id()
         self._has_threads |= threading.get_ident() != driver.main_thread
+        if kind != "once":
+            self._unwinding.clear()
+        elif (caught := sys.exc_info()[1]) is not None:
+            self._unwinding.append((id, caught))
         lane = self.lane_of(task)
         if lane == _STRAY_LANE and f"{kind} {name}" in self.root_calls:
             lane = ROOT_LANE
@@ -64,6 +70,9 @@ class Callers:
             possible_parents=driver.scopes.possible_parents,
             branch=self._branch_of(is_async, id),
         )
+
+    def first_call_during(self, errors: Sequence[BaseException]) -> int | None:
+        return next((id for id, caught in self._unwinding if any(caught is error for error in errors)), None)
 
     def may_have_other_branch(self) -> bool:
         """A parallel thread can be between two of its calls, so it counts even while none is open."""

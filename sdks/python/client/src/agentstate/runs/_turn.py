@@ -105,6 +105,8 @@ class Turn:
         await self._are_set((scope.ended for scope in working), self._worker.settings.drain_seconds)
         with self.attempt.lock:
             end = self.attempt.end_of(closing)
+        if closing.delay_ms is not None and self.attempt.error is not None:
+            self._report("its waits stay open, and it is replayed after this error", self.attempt.error)
         return self._failure(end) if isinstance(end, BaseException) else end
 
     async def _call(self) -> None:

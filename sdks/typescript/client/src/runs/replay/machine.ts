@@ -59,6 +59,10 @@ export class ReplayMachine {
     return this.closing !== undefined;
   }
 
+  get reactsToOutcome(): boolean {
+    return this.reactsTo === 'outcome';
+  }
+
   /** Whether the function with this path may have got its outcomes in a wrong order. Its own doesn't count. */
   owesCalls(path: string): boolean {
     return this.probed !== undefined && this.calls.owesCalls(path);
@@ -122,11 +126,13 @@ export class ReplayMachine {
     if (this.overtaken) return this.abandon(this.overtaken);
     const isAdmitted = this.admits(event.parent);
     if (this.result && !isAdmitted) return;
+    this.timeouts.beforeCall(event);
     this.unsettle('other');
     // A missing call that no outcome has released was only slow, and may have lost a race because of the probe.
     if (this.reactsTo !== 'outcome' && this.openProbe) return this.abandon(this.openProbe);
     // During a shutdown, waits still begin. A refused effect is noted, because it may follow from a race or an error.
     if (!this.calls.add(event, this.now, isAdmitted || event.kind !== 'once')) this.hasRefusedCall = true;
+    this.timeouts.afterCall(event);
   }
 
   private onHold({ id, parent, isStarted, isCommit }: ReplayEvent & { readonly type: 'hold' }): void {
@@ -288,6 +294,7 @@ export class ReplayMachine {
   private rest(): void {
     if (this.status !== 'resting' || this.unpublished.size > 0) this.report('rest');
     this.status = 'resting';
+    this.timeouts.endCleanup();
   }
 
   /** If this worker has no slot for so long, another one can continue the run. */

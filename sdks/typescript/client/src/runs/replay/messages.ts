@@ -56,6 +56,8 @@ export interface EndEvent {
   /** Set if it has thrown: the calls whose errors are among the causes. */
   readonly causes?: readonly number[];
   readonly mayBeTimeout?: boolean;
+  /** The calls from this one on were made while a timeout was already unwinding the handler, as in `finally`. */
+  readonly cleanupFrom?: number | undefined;
 }
 
 export type ReplayEvent =

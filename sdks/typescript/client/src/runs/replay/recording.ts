@@ -11,7 +11,7 @@ export interface Entry {
 interface RecordedCall {
   since?: number | undefined;
   call?: Entry;
-  activity?: Note;
+  activity?: Note | undefined;
   end?: Entry | undefined;
 }
 
@@ -55,14 +55,16 @@ export class Recording {
     while (this.entries[this.repeatedCount]?.isRepeated) this.repeatedCount += 1;
   }
 
-  /** Forgets how a call has ended, because it is made again. */
+  /** Forgets the end of a call and the events before it, because it is made again. */
   revoke(key: string): void {
     const recorded = this.calls.get(key);
-    if (!recorded?.end) return;
+    if (!recorded) return;
+    recorded.since = undefined;
+    recorded.activity = undefined;
+    if (!recorded.end) return;
     for (const entry of this.entries.slice(recorded.end.position)) this.optional.add(entry);
     for (const entry of this.followersOf(key)) this.required.delete(entry);
     this.repeat(recorded.end);
-    recorded.since = undefined;
     recorded.end = undefined;
   }
 

@@ -148,6 +148,7 @@ class ReplayMachine:
         is_admitted = self._admits(event.parent) or bool(event.possible_parents)
         if self._result and not is_admitted:
             return
+        self._timeouts.before_call(event)
         self._unsettle("other")
         # A missing call that no outcome has released was only slow, and may have lost a race because of the probe.
         if self._reacts_to != "outcome" and self._open_probe:
@@ -155,6 +156,7 @@ class ReplayMachine:
         # During a shutdown, waits still begin. A refused effect is noted, as it may follow from a race or an error.
         if not self._calls.add(event, self._now, is_admitted or event.kind != "once"):
             self._has_refused_call = True
+        self._timeouts.after_call(event)
 
     def _on_hold(self, event: Hold) -> None:
         if not event.is_started and not self._admits(event.parent):
@@ -327,6 +329,7 @@ class ReplayMachine:
         if self._status != "resting" or self._unpublished:
             self._report("rest")
         self._status = "resting"
+        self._timeouts.end_cleanup()
 
     def _wake(self) -> None:
         """If this worker has no slot for so long, another one can continue the run."""

@@ -77,6 +77,8 @@ class End(NamedTuple):
     causes: Sequence[int] | None = None
     """Set if it has raised: the calls whose errors are among the causes."""
     may_be_timeout: bool = False
+    cleanup_from: int | None = None
+    """The calls from this one on were made while a timeout was already unwinding the handler, as in ``finally``."""
 
 
 class Hold(NamedTuple):

@@ -72,15 +72,16 @@ class Recording:
             self._repeated_count += 1
 
     def revoke(self, key: str) -> None:
-        """Forgets how a call has ended, because it is made again."""
+        """Forgets the end of a call and the events before it, because it is made again."""
         recorded = self.of(key)
+        recorded.since = None
+        recorded.activity = None
         if not recorded.end:
             return
         self._optional.update(self._entries[recorded.end.position :])
         for entry in self.followers_of(key):
             del self._required[entry]
         self.repeat(recorded.end)
-        recorded.since = None
         recorded.end = None
 
     def followers_of(self, key: str) -> list[Entry]:
