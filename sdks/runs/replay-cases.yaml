@@ -18,7 +18,7 @@
 - name: an idle handler frees its slot, and regains it before an outcome
   attempts:
     - - call 1 question ok; finish 1 => start 1; rest; timer 60000
-      - outcome question ok => wake; timer 60000
+      - outcome question ok => wake; timer 3000
       - awake; call 2 sleep day; finish 2 => deliver 1; start 2; rest; timer 60000
       - output => timer 60000
       - outcome child cancelled => rest

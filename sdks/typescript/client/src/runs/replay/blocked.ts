@@ -4,7 +4,7 @@ import type { Closing } from './messages.js';
 
 /** A replay is stuck if a recorded event takes this much longer than it did. */
 const STUCK_FACTOR = 1.5;
-export const STUCK_MARGIN_MS = 3_000;
+const STUCK_MARGIN_MS = 3_000;
 
 /** For example, `once "pay"`. */
 export const nameOf = (key: string): string => key.replace(/^(\w+) ([^\n]*).*$/s, '$1 "$2"');

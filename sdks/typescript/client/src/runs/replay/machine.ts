@@ -3,7 +3,7 @@
 // One `once`: the event `call` opens it. Without a stored outcome, the action `start` calls its function, and `finish`
 // reports that the result is durable. The action `deliver` returns the result. That waits until the handler has settled
 // after the previous outcome, and in a replay for the events that the call's lane has recorded before it.
-import { failureOf, nameOf, patienceMs, stuck, STUCK_MARGIN_MS } from './blocked.js';
+import { failureOf, nameOf, patienceMs, stuck } from './blocked.js';
 import { Calls } from './calls.js';
 import { type Call, isWait, type Moment } from './lane.js';
 import {
@@ -17,6 +17,8 @@ import {
 } from './messages.js';
 import { Timeouts } from './timeouts.js';
 
+/** The longest time for which a busy worker keeps a run whose wait is over. */
+const WAKE_LIMIT_MS = 3_000;
 /** An outcome waits for at most so many commits of output, so that a branch that only emits can't delay it indefinitely. */
 const COMMITS_PER_OUTCOME = 32;
 
@@ -238,7 +240,7 @@ export class ReplayMachine {
       return this.close(this.openProbe);
     const isIdle = !ready && !hasUnstartedWork && !calls.work.isUnderWay && calls.open.size > 0;
     if (isIdle) return this.idle();
-    if (this.status === 'resting') return this.wake();
+    if (this.status === 'resting') return this.wake(ready);
     if (this.mustPublish) this.report('publish');
     if (!this.timer && !closing && !calls.hasWorkingEffect) this.limitBlockedCalls();
   }
@@ -297,11 +299,15 @@ export class ReplayMachine {
     this.timeouts.endCleanup();
   }
 
-  /** If this worker has no slot for so long, another one can continue the run. */
-  private wake(): void {
+  /**
+   * If this worker has no slot in time, another one can continue the run. A replay gets a new outcome at once. For anything
+   * else, it may have to repeat a timer of the handler, and would lose its slot again.
+   */
+  private wake(ready: Call | undefined): void {
+    const isWaitOver = ready !== undefined && isWait(ready) && !ready.isStored;
     this.status = 'waking';
     this.report('wake');
-    this.setTimer(Math.max(this.suspendAfterMs, STUCK_MARGIN_MS), { as: 'handover' });
+    this.setTimer(Math.max(isWaitOver ? 0 : this.suspendAfterMs, WAKE_LIMIT_MS), { as: 'handover' });
   }
 
   private close(closing: Closing): void {

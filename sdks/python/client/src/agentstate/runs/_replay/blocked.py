@@ -11,7 +11,7 @@ from .messages import Close, Note
 
 # A replay is stuck if a recorded event takes this much longer than it did.
 _STUCK_FACTOR = 1.5
-STUCK_MARGIN_MS = 3_000
+_STUCK_MARGIN_MS = 3_000
 
 
 def name_of(key: str) -> str:
@@ -22,7 +22,7 @@ def name_of(key: str) -> str:
 
 def patience_ms(blocked: Sequence[Blocked]) -> int:
     recorded = [note["required"]["ms"] if state == "new" else note.get("ms", 0) for _, note, state in blocked]
-    return math.ceil(max(recorded) * _STUCK_FACTOR) + STUCK_MARGIN_MS if recorded else 0
+    return math.ceil(max(recorded) * _STUCK_FACTOR) + _STUCK_MARGIN_MS if recorded else 0
 
 
 def failure_of(blocked: Sequence[Blocked]) -> Close | None:

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Literal, NamedTuple
 
-from .blocked import STUCK_MARGIN_MS, failure_of, name_of, patience_ms, stuck
+from .blocked import failure_of, name_of, patience_ms, stuck
 from .calls import Calls
-from .lane import Moment
+from .lane import Call, Moment
 from .messages import (
     ROOT_LANE,
     Action,
@@ -34,6 +34,8 @@ from .messages import (
 )
 from .timeouts import Tick, Timeouts
 
+# The longest time for which a busy worker keeps a run whose wait is over.
+_WAKE_LIMIT_MS = 3_000
 # An outcome waits for at most so many commits of output, so that a branch that only emits can't delay it indefinitely.
 _COMMITS_PER_OUTCOME = 32
 
@@ -272,7 +274,7 @@ class ReplayMachine:
         if is_idle:
             return self._idle()
         if self._status == "resting":
-            return self._wake()
+            return self._wake(ready)
         if self._must_publish:
             self._report("publish")
         if not self._timer and not closing and not calls.has_working_effect:
@@ -331,11 +333,16 @@ class ReplayMachine:
         self._status = "resting"
         self._timeouts.end_cleanup()
 
-    def _wake(self) -> None:
-        """If this worker has no slot for so long, another one can continue the run."""
+    def _wake(self, ready: Call | None) -> None:
+        """If this worker has no slot in time, another one can continue the run.
+
+        A replay gets a new outcome at once. For anything else, it may have to repeat a timer of the handler, and would
+        lose its slot again.
+        """
+        is_wait_over = ready is not None and ready.is_wait and not ready.is_stored
         self._status = "waking"
         self._report("wake")
-        self._set_timer(max(self._suspend_after_ms, STUCK_MARGIN_MS), Close("handover"))
+        self._set_timer(max(0 if is_wait_over else self._suspend_after_ms, _WAKE_LIMIT_MS), Close("handover"))
 
     def _close(self, closing: Close) -> None:
         calls = self._calls
