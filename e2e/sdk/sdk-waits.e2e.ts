@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, type RunContext, type RunHandler, type Runs } from '../../sdks/typescript/client/src';
+import { Journal } from '../../sdks/typescript/client/src/runs/journal';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { servedRun, whileServing } from '../launcher/served-run';
@@ -114,7 +115,8 @@ describe.each([DAY, 0])('with a suspension after %i s', (suspendAfterSeconds) =>
       for (const seconds of [0.01, -5, 0.01]) await sleep('poll', seconds);
       return once('count', () => client.count(namespace, { prefix: `runs/result/${key}/` }));
     });
-    expect(run.output).toBe(3);
+    // Three rounds, and the note of the first one.
+    expect(run.output).toBe(4);
   });
 });
 
@@ -222,4 +224,26 @@ it('voids the partial output of a step beside a question, if the step is repeate
     });
   };
   expect(await servedRun(client, handler, {})).toMatchObject({ shown: ['token 2'] });
+});
+
+it('does not wait for the rounds of a sleep that a worker of 0.3 has passed', async () => {
+  let hasPassed = false;
+  let isUpgraded = false;
+  const handler: RunHandler = async ({ sleep, ask }) => {
+    for (const seconds of isUpgraded ? [0, DAY, DAY] : [0]) await sleep('poll', seconds);
+    await ask('first');
+    await sleep('other', 0);
+    hasPassed = true;
+    await sleep('poll', DAY);
+  };
+  const { id } = await runs.send('t', null);
+  // Such a worker stores only the first round, and no notes.
+  const addNote = jest.spyOn(Journal.prototype, 'addNote').mockReturnValue();
+  await whileServing(runs, handler, { suspendAfterSeconds: 0 }, () => runs.wait(id));
+  addNote.mockRestore();
+  isUpgraded = true;
+  await runs.answer(id, 'first', true);
+  const isAsleep = async () => (await runs.get(id)).waitsFor[0]?.name === 'poll (round 2)';
+  await whileServing(runs, handler, { suspendAfterSeconds: 0 }, () => until('the next round', isAsleep));
+  expect(hasPassed).toBe(true);
 });

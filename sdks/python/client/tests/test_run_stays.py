@@ -15,6 +15,7 @@ from nodes import until
 from serving import finished, serving
 
 import agentstate
+from agentstate.runs._journal import Journal
 from agentstate.runs._turn import Turn
 
 DAY = 86_400
@@ -139,6 +140,28 @@ def test_a_repeated_sleep_waits_again(url, stay):
             await read_until(runs, id, lambda run: [wait.name for wait in run.waits_for] == ["poll (round 3)"])
 
     asyncio.run(main())
+
+
+def test_a_replay_does_not_wait_for_the_rounds_that_a_worker_of_0_3_has_passed(url):
+    passed = []
+
+    async def handle(run):
+        for seconds in (0, DAY, DAY) if run.answers else (0,):
+            await run.sleep("poll", seconds)
+        await run.ask("first")
+        passed.append(await run.sleep("other", 0))
+        await run.sleep("poll", DAY)
+
+    async def main():
+        async with serving(url, handle, suspend_after_seconds=0) as runs:
+            # Such a worker stores only the first round, and no notes.
+            with mock.patch.object(Journal, "add_note"):
+                id = (await runs.wait((await runs.send("thread", None)).id)).id
+            await runs.answer(id, "first", True)
+            await read_until(runs, id, lambda run: [wait.name for wait in run.waits_for] == ["poll (round 2)"])
+
+    asyncio.run(main())
+    assert passed
 
 
 async def with_cleanup(run, work):

@@ -20,6 +20,7 @@ export class Journal {
   /** The places inside functions of `once` that were not called again. */
   readonly skipped = new Set<string>();
   private readonly unreached = new Set<string>();
+  private readonly unreachedWaits: Set<string>;
   /** The stored notes, by the number of their result. */
   private readonly pages: (readonly StoredNote[])[] = [];
   private readonly unsavedNotes: StoredNote[] = [];
@@ -34,6 +35,8 @@ export class Journal {
     private readonly reports: Reports,
     private readonly onReach: (place: string) => void,
   ) {
+    const waits = claimed.run.waits_for.filter(({ type }) => ['question', 'sleep', 'child'].includes(type));
+    this.unreachedWaits = new Set(waits.map(({ type, name }) => placeOf(type as CallKind, name ?? '')));
     // The first attempt has no failure to forgive.
     this.hasReportedProgress = claimed.run.attempts === 1;
     for (const { id } of claimed.run.answers) this.unreached.add(placeOf('question', id));
@@ -41,6 +44,11 @@ export class Journal {
 
   get isReplaying(): boolean {
     return this.unreached.size > 0;
+  }
+
+  /** An earlier attempt has got further, and this one has done nothing new. */
+  get isBehind(): boolean {
+    return !this.hasNews && (this.isReplaying || this.unreachedWaits.size > 0);
   }
 
   get notes(): readonly StoredNote[] {
@@ -73,6 +81,7 @@ export class Journal {
 
   reach(place: string, effects: readonly Effect[]): void {
     this.unreached.delete(place);
+    this.unreachedWaits.delete(place);
     for (const { nested } of effects) nested.add(place);
     this.onReach(place);
     this.checkProgress();

@@ -4,6 +4,12 @@ import { type Journal, placeOf } from './journal.js';
 import { ROOT_LANE } from './replay/messages.js';
 import { REPEATED_NAME_BYTES } from './run.js';
 
+/**
+ * A worker of 0.3 has returned from a repeated sleep at once, and has taken no notes. A replay does the same until it has
+ * caught up, but only so often, because a deploy may have removed the missing step.
+ */
+const PASSED_ROUNDS = 1_000;
+
 const nameOf = (name: string, round: number): string =>
   round === 1 ? name : `${beginningOf(name, REPEATED_NAME_BYTES)} (round ${round})`;
 
@@ -30,9 +36,13 @@ export class SleepRounds {
     let round = this.recorded.get(`${lane}\n${name}\n${count}`);
     if (round === undefined) {
       round = this.latestRounds.get(name) ?? 1;
-      while (this.isOver(lane, nameOf(name, round))) round += 1;
-      // A replay can skip other lanes, so it can't count their rounds.
-      if (lane !== ROOT_LANE) this.journal.addNote({ type: 'sleep', lane, name, count, round });
+      const wasPassed =
+        lane === ROOT_LANE && this.recorded.size === 0 && this.journal.isBehind && count <= PASSED_ROUNDS;
+      while (!wasPassed && this.isOver(lane, nameOf(name, round))) round += 1;
+      // A replay can skip other lanes, so it can't count their rounds. The first note shows that this run has rounds.
+      const isFirst = this.recorded.size === 0 && this.latestRounds.size === 0;
+      if (lane !== ROOT_LANE || wasPassed || isFirst)
+        this.journal.addNote({ type: 'sleep', lane, name, count, round });
     }
     this.latestRounds.set(name, round);
     return nameOf(name, round);

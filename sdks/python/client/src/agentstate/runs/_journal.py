@@ -43,6 +43,8 @@ class Journal:
         self._reports = reports
         self._on_reach = on_reach
         self._unreached = {place_of("question", answer.id) for answer in claimed.run.answers}
+        waits = [wait for wait in claimed.run.waits_for if wait.type in ("question", "sleep", "child")]
+        self._unreached_waits = {place_of(wait.type, wait.name or "") for wait in waits}
         self._pages: dict[int, Sequence[Any]] = {}
         """The notes of earlier attempts, by the number of their result."""
         self._next_page = 0
@@ -57,6 +59,11 @@ class Journal:
     @property
     def is_replaying(self) -> bool:
         return bool(self._unreached)
+
+    @property
+    def is_behind(self) -> bool:
+        """An earlier attempt has got further, and this one has done nothing new."""
+        return not self._has_news and bool(self._unreached or self._unreached_waits)
 
     @property
     def notes(self) -> list[Any]:
@@ -85,6 +92,7 @@ class Journal:
 
     def reach(self, place: str, effects: Sequence[Effect]) -> None:
         self._unreached.discard(place)
+        self._unreached_waits.discard(place)
         for effect in effects:
             effect.nested[place] = None
         self._on_reach(place)

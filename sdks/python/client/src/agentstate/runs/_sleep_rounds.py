@@ -8,6 +8,10 @@ from ._journal import Journal, place_of
 from ._replay.messages import ROOT_LANE
 from ._run import with_suffix
 
+# A worker of 0.3 has returned from a repeated sleep at once, and has taken no notes. A replay does the same until it
+# has caught up, but only so often, because a deploy may have removed the missing step.
+_PASSED_ROUNDS = 1_000
+
 
 def _name_of(name: str, round: int) -> str:
     return name if round == 1 else with_suffix(name, f" (round {round})")
@@ -31,10 +35,14 @@ class SleepRounds:
         round = self._recorded.get((lane, name, count))
         if round is None:
             round = self._latest_rounds.get(name, 1)
-            while self._is_over(lane, _name_of(name, round)):
+            was_passed = (
+                lane == ROOT_LANE and not self._recorded and self._journal.is_behind and count <= _PASSED_ROUNDS
+            )
+            while not was_passed and self._is_over(lane, _name_of(name, round)):
                 round += 1
-            # A replay can skip other lanes, so it can't count their rounds.
-            if lane != ROOT_LANE:
+            # A replay can skip other lanes, so it can't count their rounds. The first note shows that the run has some.
+            is_first = not self._recorded and not self._latest_rounds
+            if lane != ROOT_LANE or was_passed or is_first:
                 self._journal.add_note({"type": "sleep", "lane": lane, "name": name, "count": count, "round": round})
         self._latest_rounds[name] = round
         return _name_of(name, round)
