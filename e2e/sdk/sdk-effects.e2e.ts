@@ -201,3 +201,31 @@ it('asks no question in the handler of an interruption', async () => {
   );
   expect(run).toMatchObject({ status: 'done', answers: [] });
 });
+
+it.each([
+  ['keeps the winner of a timer that only plain work has followed', 'train', ['train']],
+  ['lets a deploy rename the step after plain work', 'bus', ['train', 'bus']],
+])('%s', async (_, fallback, expected) => {
+  const booked: string[] = [];
+  const run = await finished(async ({ once, ask, answers }) => {
+    const flight = once('search', () => delay(300, 'flight'));
+    const winner = await Promise.race([flight, delay(50, answers.size > 0 ? fallback : 'train')]);
+    await flight.then(() => delay(50));
+    await once('log', () => 1);
+    await once(winner, () => booked.push(winner));
+    await ask('first');
+    await ask('second');
+  });
+  expect([run.status, run.attempts, booked]).toEqual(['done', 1, expected]);
+});
+
+it('does not start over for a function that a wait has interrupted', async () => {
+  let starts = 0;
+  await finished(async ({ once, ask }) => {
+    starts += 1;
+    await once('search', () => 1).then(() => delay(50));
+    await once('log', () => 1);
+    await once('order', () => once('reserve', () => 1).then(() => ask('ok')));
+  });
+  expect(starts).toBe(2);
+});

@@ -5,7 +5,9 @@ from __future__ import annotations
 import asyncio
 import gc
 import threading
+import time
 import uuid
+from concurrent import futures
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import contextmanager, suppress
 from unittest import mock
@@ -497,3 +499,18 @@ def test_new_output_can_equal_skipped_output(url, sign, later):
             await run.emit(data)
 
     assert finished(url, handle, suspend_after_seconds=0)[1] == ["a", "b", *later]
+
+
+def test_a_timeout_of_a_future_has_the_same_winner_in_a_replay(url):
+    booked = []
+
+    def steps(run):
+        with ThreadPoolExecutor(1) as pool:
+            done, _ = futures.wait([pool.submit(run.once, "search", lambda key: time.sleep(0.5))], timeout=0.2)
+        winner = "flight" if done else "train"
+        run.once("log", len)
+        run.once(winner, lambda key: booked.append(winner))
+        return [run.ask("first"), run.ask("second")]
+
+    run, _ = finished(url, lambda run: asyncio.to_thread(steps, run), suspend_after_seconds=0)
+    assert (run.status, run.attempts, booked) == ("done", 1, ["train"])

@@ -275,6 +275,7 @@ export class Attempt {
   private async whileOpen<Result>(work: () => Promise<Result>): Promise<Result> {
     if (this.driver.reason && ++this.lateCalls > LATE_CALLS) return new Promise(() => undefined);
     this.driver.throwIfInterrupted();
+    this.effects.pacing.addCall(this.driver.reactsToOutcome);
     return this.driver.isClosed ? this.driver.untilInterrupted() : work();
   }
 

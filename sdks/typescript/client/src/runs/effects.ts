@@ -2,11 +2,13 @@
 import { OnceInterruptedError, RunFailed, RunInterrupted } from '../errors.js';
 import { jsonBytes } from '../streams/content.js';
 import { Sha256 } from '../streams/digest.js';
+import { wait } from '../transport/waiting.js';
 import type { OnceOptions } from './context.js';
 import type { OvertakenResults } from './fallbacks/overtaken-results.js';
 import { ignoreIfUnhandled } from './fallbacks/unhandled-interruptions.js';
 import { placeOf } from './journal.js';
 import { rangesOf } from './output.js';
+import { Pacing } from './pacing.js';
 import type { AttemptParts } from './parts.js';
 import type { ReplayHints, StoredResult } from './routes.js';
 import { checkedName } from './run.js';
@@ -24,9 +26,11 @@ interface OnceCall extends OnceOptions {
   /** Identifies it among the calls with its name. */
   readonly number: string;
   readonly task: string | undefined;
+  readonly pacingHints: ReplayHints;
 }
 
 export class Effects {
+  readonly pacing: Pacing;
   private readonly counts = new Map<string, number>();
   private readonly returned = new Set<string>();
   /** The names of the functions that this attempt has called. */
@@ -39,11 +43,14 @@ export class Effects {
     private readonly parts: AttemptParts,
     private readonly overtaken: OvertakenResults,
     private readonly beforeEffect: () => Promise<void> | undefined,
-  ) {}
+  ) {
+    this.pacing = new Pacing(parts.journal);
+  }
 
   /** Passes the outcomes of earlier attempts to the replay machine. */
   begin(): void {
     const { driver, journal } = this.parts;
+    this.pacing.begin();
     for (const [place, result] of journal.results) {
       const { kind, order = 0, replay } = result;
       if (!('value' in result) || kind === 'sleep' || kind === 'child') continue;
@@ -62,7 +69,21 @@ export class Effects {
       throw driver.fail(new RunFailed(`${problem}; give each effect its own name`));
     }
     const id = driver.nextId();
-    const call = { ...options, id, name, work, task, number: this.nextNumber(name, effects, task) };
+    const startMs = performance.now();
+    const follows = this.pacing.takeUnheeded();
+    const pacingHints: ReplayHints = {
+      ...(follows && { follows }),
+      ...(effects.length > 0 && { inner: true }),
+    };
+    const call = {
+      ...options,
+      id,
+      name,
+      work,
+      task,
+      pacingHints,
+      number: this.nextNumber(name, effects, task),
+    };
     const place = placeOf('once', name);
     const errorPlace = placeOf('error', name, call.number);
     output.restart();
@@ -71,10 +92,14 @@ export class Effects {
       (journal.results.get(errorPlace) ?? journal.results.get(place))?.replay,
     );
     if (turn) await driver.hold(turn);
+    const delayMs = this.pacing.reach(name);
+    if (delayMs > 0) await driver.hold(() => wait(delayMs, driver.signal));
 
     const event = { id, kind: 'once', name, place, errorPlace, lane, rule } as const;
     const outcome = await driver.call(event, () => this.perform(call));
     const stored = journal.results.get(outcome) as StoredResult;
+    if (outcome === place && this.called.has(name) && !driver.isResumed)
+      this.pacing.addResult({ name, ms: Math.ceil(performance.now() - startMs) });
     if (outcome === place) return this.valueOf(stored);
     if (!this.thrown.has(id)) this.thrown.set(id, this.rebuild(call, stored));
     throw this.thrown.get(id);
@@ -98,7 +123,11 @@ export class Effects {
 
   private async perform(call: OnceCall): Promise<void> {
     const { driver, journal } = this.parts;
-    const { id, name, number, task } = call;
+    const { id, name, number, task, pacingHints } = call;
+    if (!driver.isResumed && this.pacing.mustStartOver(name)) {
+      driver.send({ type: 'repeat', id });
+      return driver.send({ type: 'finish', id });
+    }
     const key = this.keyOf(name);
     const effect: Effect = { name, path: `${number}.${key.slice(0, 8)}.`, output: [], nested: new Set() };
     const overtaking = this.overtaken.observe(effect.nested);
@@ -107,7 +136,7 @@ export class Effects {
       // The function may have caught its interruption, so its result doesn't count.
       if (driver.isClosed) return;
       if (driver.owesCalls(effect.path)) return driver.send({ type: 'finish', id });
-      const replay = this.hintsOf(effect, overtaking());
+      const replay = this.hintsOf(effect, { ...overtaking(), ...pacingHints });
       if ('value' in outcome) {
         jsonBytes(outcome.value);
         await this.store({ name, value: outcome.value, replay });

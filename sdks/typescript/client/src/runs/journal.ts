@@ -56,7 +56,7 @@ export class Journal {
   }
 
   get orderNotes(): readonly Note[] {
-    return this.notes.filter((note) => note.type !== 'sleep' && note.type !== 'output');
+    return this.notes.filter((note) => 'call' in note);
   }
 
   /** The stored effects and children that the handler has not called. */

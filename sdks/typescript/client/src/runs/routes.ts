@@ -54,14 +54,25 @@ export interface ReplayHints {
   readonly ms?: number;
   /** The run's notes have the order of this result, so only workers of 0.3 need `after`. */
   readonly noted?: true;
+  /** The step before this one, if a timer of the handler may have overtaken it. */
+  readonly follows?: StepDuration | undefined;
+  /** The step is within a function of `once`. */
+  readonly inner?: true;
   readonly tentative?: boolean;
   /** The task of a framework that has got the error. */
   readonly task?: string | undefined;
   readonly notes?: readonly StoredNote[];
 }
 
+export interface StepDuration {
+  readonly name: string;
+  readonly ms: number;
+}
+
 export type StoredNote =
   | Note
+  /** A replay delays this step. */
+  | ({ readonly type: 'pace' } & StepDuration)
   /** The round for which one of a lane's sleeps with this name has waited. */
   | {
       readonly type: 'sleep';

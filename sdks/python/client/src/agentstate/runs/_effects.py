@@ -17,9 +17,10 @@ from .._calls import json_of
 from ..errors import OnceInterruptedError, RunFailed, RunInterrupted
 from ._driver import Pending
 from ._fallbacks.overtaken_results import OvertakenResults
-from ._jobs import start_task
+from ._jobs import Flag, start_task
 from ._journal import Result, hints_of, place_of
 from ._outbox import Item
+from ._pacing import Pacing
 from ._parts import Parts
 from ._replay.messages import CallEvent, ErrorState, Finish, Outcome, Repeat
 from ._run import RunTask
@@ -47,6 +48,7 @@ class _Call:
     error: BaseException | None = None
     """The error of its function in this attempt."""
     started: float = field(default_factory=time.monotonic)
+    pacing_hints: Mapping[str, Any] = field(default_factory=dict)
 
 
 def _cancelled_after(result: Result | None) -> float | None:
@@ -62,6 +64,7 @@ class Effects:
         """A result was stored after the close, so its caller has not continued."""
         self._parts = parts
         self._overtaken = overtaken
+        self._pacing = Pacing(parts.journal)
         self._before_effect = before_effect
         self._calls: dict[int, _Call] = {}
         """The calls that have not returned a value."""
@@ -72,6 +75,7 @@ class Effects:
 
     def begin(self) -> None:
         """Passes the outcomes of earlier attempts to the replay machine."""
+        self._pacing.begin()
         for place, result in self._parts.journal.results.items():
             kind = result.get("kind")
             if "value" in result and kind in (None, "error") and _cancelled_after(result) is None:
@@ -87,6 +91,8 @@ class Effects:
             call = None if driver.is_closed else self._new_call(is_async, step, task)
             stored = (call.stored_error or parts.journal.results.get(call.event.place)) if call else None
             turn = self._overtaken.turn_of(hints_of(stored)) if _cancelled_after(stored) is None else None
+            if delay_ms := self._pacing.reach(step.name):
+                turn = (Flag(), delay_ms / 1_000)
         if not call:
             return await driver.until_interrupted(is_async)
         if turn:
@@ -94,11 +100,15 @@ class Effects:
                 await turn[0].wait(is_async, turn[1])
         with parts.lock:
             driver.raise_if_interrupted()
+            nesting = {"inner": True} if driver.scopes.effects or driver.scopes.may_be_in_effect else {}
+            call.pacing_hints = {**self._pacing.take_unheeded(), **nesting}
             [pending] = driver.open(call.event)
         await self._until_delivered(is_async, call, pending)
         with parts.lock:
             if pending.place == call.event.place:
                 del self._calls[pending.id]
+                if pending.is_started and not parts.callers.is_resumed:
+                    self._pacing.add_result(step.name, math.ceil((time.monotonic() - call.started) * 1_000))
                 return self._value_of(parts.journal.results[call.event.place])
             error = parts.callers.errors[call.event] = self._rebuild(call) if call.error is None else call.error
         raise error
@@ -203,6 +213,9 @@ class Effects:
         with parts.lock:
             if parts.driver.is_closed:
                 return Finish(call.event.id)
+            if not parts.callers.is_resumed and self._pacing.must_start_over(step.name):
+                parts.driver.send(Repeat(call.event.id))
+                return Finish(call.event.id)
             self._called.add(step.name)
             saving = [*self._before_effect(), *parts.journal.save()]
         await parts.reports.stored(is_async, *saving)
@@ -221,7 +234,7 @@ class Effects:
             is_late = parts.driver.is_closed and not call.effect.may_finish_late
             if is_late or parts.driver.owes_calls(call.effect.path):
                 return Finish(call.event.id)
-            hints = self._hints_of(call.effect) | overtaking()
+            hints = {**self._hints_of(call.effect), **overtaking(), **call.pacing_hints}
         await self._store(is_async, {"name": step.name, "value": value, **({"replay": hints} if hints else {})})
         with parts.lock:
             self.has_late_result |= call.effect.may_finish_late

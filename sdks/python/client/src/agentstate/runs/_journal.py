@@ -71,7 +71,7 @@ class Journal:
 
     @property
     def order_notes(self) -> list[Note]:
-        return [note for note in self.notes if note["type"] not in ("sleep", "output")]
+        return [note for note in self.notes if "call" in note]
 
     @property
     def unreached_effects(self) -> list[str]:

@@ -80,7 +80,7 @@ export type ReplayEvent =
       readonly causes?: readonly number[];
     }
   | { readonly type: 'cancel'; readonly id: number }
-  /** A replayed error can't be rebuilt, and its function may be called again. */
+  /** A replayed error can't be rebuilt, and its function may be called again. Or a new effect needs a slower replay first. */
   | { readonly type: 'repeat'; readonly id: number }
   /** The responses to `settle`, `wake` and `timer`. */
   | { readonly type: 'settled' | 'awake' | 'timer' }

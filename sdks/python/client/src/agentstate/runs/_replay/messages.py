@@ -111,7 +111,7 @@ class Cancel(NamedTuple):
 
 
 class Repeat(NamedTuple):
-    """A replayed error can't be rebuilt, and its function may be called again."""
+    """A replayed error can't be rebuilt, and its function may be called again. Or the replay must be slower."""
 
     id: int
 
