@@ -10,8 +10,8 @@ import agentstate
 
 
 @asynccontextmanager
-async def serving(url, handle, namespace=None, token=None, **options):
-    async with agentstate.AsyncClient(url, token=token) as client:
+async def serving(url, handle, namespace=None, token=None, http=None, **options):
+    async with agentstate.AsyncClient(url, token=token, http=http) as client:
         runs = client.runs(namespace or uuid.uuid4().hex)
         worker = asyncio.create_task(runs.serve(handle, on_error=print, **{"retry_delay": 0, **options}))
         try:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import sqlite3
 import threading
 from contextlib import closing
 from unittest import mock
 
+import httpx2
 import pytest
 from nodes import until
 from serving import finished
@@ -28,6 +30,17 @@ def test_a_blocked_event_loop_keeps_its_leases_and_its_token_function(url):
 
     assert finished(url, handle, ttl_seconds=2, max_attempts=1, token=token)[0].status == "done"
     assert threads == {threading.main_thread()}
+
+
+@pytest.mark.filterwarnings("ignore:coroutine 'connect_tcp:RuntimeWarning")
+def test_a_blocked_event_loop_keeps_its_leases_with_the_option_http(url):
+    async def handle(run):
+        expiries = set()
+        until("renewals for longer than the lease", lambda: expiries.add(run.lease.expires_at) or len(expiries) > 2)
+
+    assert finished(url, handle, ttl_seconds=3, max_attempts=1, http=httpx2.AsyncClient)[0].status == "done"
+    # anyio drops a coroutine if the worker stops while it connects.
+    gc.collect()
 
 
 @pytest.mark.parametrize("thread", [True, False])

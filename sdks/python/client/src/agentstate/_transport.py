@@ -34,6 +34,7 @@ class _Layers:
         self.session = session
         self.runtime = chains.runtime
         self.has_custom_http = chains.has_custom_http
+        self.creates_clients = chains.creates_clients
         """The program provides the HTTP client, whose connections or hooks may be bound to its event loop."""
         support = Support()
         self._chains = chains

@@ -88,6 +88,11 @@ class Chains(ABC):
         self._new_chain = partial(_Chain, http, runtime, timeout)
         self._borrowed = None if http is None or callable(http) else self._new_chain()
         self.has_custom_http = http is not None
+        self._http = http
+
+    def creates_clients(self) -> bool:
+        """Whether the option ``http`` provides a client for another loop. A function may always return the same one."""
+        return callable(self._http) and self._http() is not self._http()
 
     async def handle_request(self, attempt: Attempt) -> Answer:
         chain = await self._chain()

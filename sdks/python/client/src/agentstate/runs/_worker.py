@@ -8,7 +8,7 @@ import os
 import socket
 import time
 from collections.abc import Awaitable, Callable, Coroutine
-from functools import partial
+from functools import cache, partial
 from typing import Any
 
 from .._calls import ttl_of
@@ -16,6 +16,7 @@ from .._concurrency.runtimes import result_of
 from .._concurrency.waits import Wait
 from .._retries.attempts import backoff, is_transient
 from ..errors import ConfigurationError
+from ..lease import AsyncLease
 from ..options import Retry, ServeOptions
 from ._attempt import LOG, WorkerParts
 from ._driver import DriverSettings
@@ -90,7 +91,8 @@ class Worker:
         self._is_watching = False
         self._sentinel = asyncio.Future[None]() if routes.is_async else None
         """A task waits for it, so it is cancelled before any task can react to the cancellation of all."""
-        self._lease_loop = LeaseLoop() if routes.is_async and not routes.transport.has_custom_http else None
+        self._lease_loop = LeaseLoop() if routes.is_async else None
+        self._creates_clients = cache(routes.transport.creates_clients)
 
     async def serve(self, is_stopped: Callable[[], bool] | None = None) -> None:
         """Serves until it is cancelled, or ``is_stopped`` returns true."""
@@ -205,7 +207,9 @@ class Worker:
             self._news_during_claim = None
 
     async def _off_loop(self, work: Coroutine[Any, Any, Any]) -> Any:
-        return await (self._lease_loop.run(work) if self._lease_loop else work)
+        return await (
+            self._lease_loop.run(work) if self._lease_loop and not self._routes.transport.has_custom_http else work
+        )
 
     def _start(self, claimed: ClaimedRun) -> None:
         turn = Turn(claimed, self._parts, self._handler, self._options)
@@ -216,6 +220,8 @@ class Worker:
             turn.ended.set()
 
         self._turns.add(turn)
+        if self._lease_loop and self._routes.transport.has_custom_http and isinstance(claimed.lease, AsyncLease):
+            self._lease_loop.stand_by(claimed.lease, self._creates_clients)
         if self._ending.is_set or claimed.is_in_doubt:
             turn.driver.interrupt("shutdown")
         for key, apply in self._news_during_claim or ():
