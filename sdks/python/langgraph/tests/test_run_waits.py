@@ -1,6 +1,7 @@
 """Goal: the nodes and tools of a served graph can wait, in memory and across a suspension."""
 
 import asyncio
+import sys
 import threading
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -22,6 +23,10 @@ from serving import HELLO, WITH_CLIENTS, approve, chain, finish, until, working
 from waiting_tools import IN_BOTH_MODES, TIMEOUT_SECONDS
 
 ONLY_ASYNC = pytest.mark.parametrize("either", ["AsyncClient"], indirect=True)
+# Before Python 3.11, an asynchronous graph passes no config to `interrupt`, `@task` or a model.
+NEEDS_BLOCKING_GRAPH = sys.version_info < (3, 11)
+ONLY_BLOCKING = pytest.mark.parametrize("either", ["Client"], indirect=True)
+WITH_CONFIG = ONLY_BLOCKING if NEEDS_BLOCKING_GRAPH else WITH_CLIENTS
 
 
 @asynccontextmanager
@@ -107,7 +112,7 @@ SHAPES = {
 }
 
 
-@WITH_CLIENTS
+@WITH_CONFIG
 @IN_BOTH_MODES
 @pytest.mark.parametrize("shape", SHAPES)
 async def test_work_finishes_beside_a_wait(either, client, ns, shape, stay):
@@ -127,6 +132,7 @@ async def test_work_finishes_beside_a_wait(either, client, ns, shape, stay):
     assert statuses == ["running"] * (2 if "one node" in shape and not stay else 1)
 
 
+@pytest.mark.parametrize("either", ["Client"] if NEEDS_BLOCKING_GRAPH else ["Client", "AsyncClient"], indirect=True)
 @pytest.mark.parametrize("shape", ["nodes", "subgraph", "tasks"])
 async def test_interrupts_are_asked_and_continue_beside_a_wait(either, ns, shape):
     answers = []
@@ -147,7 +153,7 @@ async def test_interrupts_are_asked_and_continue_beside_a_wait(either, ns, shape
     assert (event.data["status"], answers) == ("done", [["first", "second"]])
 
 
-@WITH_CLIENTS
+@WITH_CONFIG
 async def test_a_replay_needs_no_call_of_a_finished_task(either, client, ns):
     def work():
         until(lambda: client.runs(ns).get("run").questions)
