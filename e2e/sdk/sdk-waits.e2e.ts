@@ -94,6 +94,13 @@ describe.each([DAY, 0])('with a suspension after %i s', (suspendAfterSeconds) =>
     expect(run).toMatchObject({ status: 'failed', attempts: 5 });
   });
 
+  it('counts the failures of a block that races a sleep', async () => {
+    const run = await finished(({ race, sleep, hold }) =>
+      race([hold(() => delay(10).then(() => Promise.reject(new Error('down')))), sleep('deadline', DAY)]),
+    );
+    expect(run).toMatchObject({ status: 'failed', attempts: 5 });
+  });
+
   it('counts the failures of a handler that never gets to open its question', async () => {
     const run = await finished(({ ask }) =>
       Promise.all([ask('never'), Promise.reject(new TypeError('a bug'))]),
@@ -171,16 +178,14 @@ it.each(['its worker stops', 'it is evicted'])('replays a branch beside a questi
 type Limit = (run: RunContext, timer: () => Promise<never>) => Promise<unknown>;
 const limited: Limit = ({ ask }, timer) => Promise.race([ask('ok'), timer()]);
 
-it.each<[string, Limit, Error, number]>([
-  ['a timeout', limited, new Error('too slow'), 1],
-  ['a timeout in race', ({ ask, race }, timer) => race([ask('ok'), timer]), new Error('too slow'), 0],
+it.each<[string, Limit, Error]>([
+  ['a timeout', limited, new Error('too slow')],
   [
     'a timeout with a cleanup',
     (run, timer) => limited(run, timer).finally(() => run.once('unlock', () => 1)),
     new DOMException('too slow', 'TimeoutError'),
-    1,
   ],
-])('keeps a question open if %s fails the attempt', async (_, limit, error, reportCount) => {
+])('keeps a question open if %s fails the attempt', async (_, limit, error) => {
   const onError = jest.fn();
   let first: RunContext | undefined;
   const handler: RunHandler = (run) =>
@@ -194,7 +199,7 @@ it.each<[string, Limit, Error, number]>([
     await runs.answer(id, 'ok', 7);
     expect(await runs.wait(id)).toMatchObject({ output: 7, attempts: 1 });
   });
-  expect(onError.mock.calls).toEqual(Array(reportCount).fill([error, id]));
+  expect(onError.mock.calls).toEqual([[error, id]]);
 });
 
 it('warns of a suspension for a wait that has lost a race', async () => {

@@ -172,6 +172,11 @@
       - activity lane="" batch=1; end causes=[] mayBeTimeout=true => close handover 1000
     - - outcome question ok; call 1 question ok => deliver 1
 
+- name: the loser of a race has not timed out
+  attempts:
+    - - hold 1; call 2 sleep deadline; finish 2 => start 1; start 2
+      - finish 1; cancel 2 isLoser=true; end causes=[] mayBeTimeout=true => abort 2; close result
+
 - name: a stuck tool also gets an outcome that may release its missing call
   attempts:
     - - call 1 once a lane="/t"; call 2 once b lane="/t" => start 1; start 2

@@ -218,8 +218,6 @@ export class Attempt {
 
   private perform(action: OuterAction): void {
     switch (action.type) {
-      case 'start':
-        return void this.waits.reopen(action.id).catch((error: unknown) => this.driver.fail(error as Error));
       case 'note':
         return this.parts.journal.addNote(action.note);
       case 'keep':

@@ -27,7 +27,7 @@ export type Reason = keyof typeof REASONS;
 /** The actions that concern other parts of the attempt. */
 export type OuterAction = Extract<
   ReplayAction,
-  { readonly type: 'start' | 'note' | 'keep' | 'drop' | 'abort' | 'publish' | 'rest' | 'wake' }
+  { readonly type: 'note' | 'keep' | 'drop' | 'abort' | 'publish' | 'rest' | 'wake' }
 >;
 
 export interface DriverSettings {
@@ -177,7 +177,7 @@ export class Driver {
   closeBranch(branch: Branch): void {
     branch.hasLost = true;
     for (const id of branch.waits) {
-      this.send({ type: 'cancel', id });
+      this.send({ type: 'cancel', id, isLoser: true });
       this.pending.get(id)?.reject(lostRace());
       this.pending.delete(id);
     }
@@ -235,7 +235,7 @@ export class Driver {
   private perform(action: ReplayAction): void {
     switch (action.type) {
       case 'start':
-        return this.pending.has(action.id) ? this.pending.get(action.id)?.start() : this.onAction(action);
+        return this.pending.get(action.id)?.start();
       case 'deliver':
         this.pending.get(action.id)?.deliver(action.place);
         this.pending.delete(action.id);

@@ -32,7 +32,6 @@ export class Waits {
   private readonly reached = new Set<string>();
   /** The started waits, by the numbers of their calls. */
   private readonly open = new Map<number, Wait>();
-  private readonly cancelled = new Map<number, Wait>();
   /** The places of the sleeps and children that the server has started. */
   private readonly started: Set<string>;
   private readonly returned = new Map<string, RunAnswer>();
@@ -140,21 +139,9 @@ export class Waits {
   close(id: number): void {
     const { claimed, reports } = this.parts;
     const wait = this.open.get(id);
-    if (wait) this.cancelled.set(id, wait);
-    this.open.delete(id);
     if (wait?.kind !== 'sleep' || claimed.listener === undefined) return;
     this.started.delete(placeOf('sleep', wait.name));
     void reports.start({ type: 'close_sleep', name: wait.name });
-  }
-
-  /** The timeout that has cancelled a wait has ended the handler. */
-  async reopen(id: number): Promise<void> {
-    const wait = this.cancelled.get(id);
-    try {
-      await (wait && this.start(id, wait));
-    } finally {
-      this.parts.driver.send({ type: 'finish', id });
-    }
   }
 
   private addOutcome(place: string, order: number, isError: boolean): void {
@@ -191,7 +178,7 @@ export class Waits {
       if ((this.orders.get(place) ?? 0) >= this.lastStoredOrder) output.passLastWait(place);
     } finally {
       isOver = true;
-      if (!this.cancelled.has(id)) this.open.delete(id);
+      this.open.delete(id);
     }
   }
 

@@ -160,12 +160,12 @@ class Driver:
                     return
             await call.changed.wait(is_async)
 
-    def cancel(self, calls: Sequence[Pending]) -> None:
+    def cancel(self, calls: Sequence[Pending], *, are_losers: bool = False) -> None:
         with self._lock:
             for call in calls:
                 self.pending.pop(call.id, None)
             self._settling.expect_tasks()
-            self.send(*(Cancel(call.id) for call in calls))
+            self.send(*(Cancel(call.id, are_losers) for call in calls))
 
     async def enter_hold(self, may_block: bool) -> int:
         """Returns the number for ``finish``. In the event loop, the block proceeds while the slot is regained."""
@@ -208,7 +208,7 @@ class Driver:
                 if not self._unreported_work.pop(id, None):
                     self.finish(id)
 
-    def close_branches(self, losers: Sequence[Branch]) -> None:
+    def close_branches(self, losers: Sequence[Branch], *, has_winner: bool) -> None:
         """Closes the waits of the branches that have lost a race, and refuses their later calls."""
         with self._lock:
             for branch in losers:
@@ -219,7 +219,7 @@ class Driver:
                 call.has_lost = True
                 call.changed.set()
             self._racer = None
-            self.cancel(lost)
+            self.cancel(lost, are_losers=has_winner)
 
     def raise_if_lost_race(self, is_wait: bool) -> None:
         """A function of ``once`` finishes with its nested effects, even if its branch has lost."""

@@ -30,7 +30,9 @@ async def race(is_async: bool, parts: Parts, competitors: Sequence[Competitor]) 
         with parts.lock:
             if not first.done():
                 settle(outcome)
-                driver.close_branches([branch for branch in branches if branch is not winner])
+                driver.close_branches(
+                    [branch for branch in branches if branch is not winner], has_winner=first.exception() is None
+                )
                 decided.set()
 
     async def compete(competitor: Competitor, branch: Branch) -> None:

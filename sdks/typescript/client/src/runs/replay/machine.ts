@@ -94,7 +94,7 @@ export class ReplayMachine {
         if (this.status === 'resting') this.unpublished.add('outcome');
         return;
       case 'cancel':
-        return this.onCancel(event.id);
+        return this.onCancel(event);
       case 'repeat':
         for (const { call } of this.calls.setbacks)
           if (call.id === event.id) this.calls.lane(call.lane).revoke(call);
@@ -164,7 +164,7 @@ export class ReplayMachine {
     return !this.closing || this.calls.work.isRunning(parent);
   }
 
-  private onCancel(id: number): void {
+  private onCancel({ id, isLoser }: ReplayEvent & { readonly type: 'cancel' }): void {
     const call = this.calls.open.get(id);
     this.unstartedHolds.delete(id);
     if (!call) return;
@@ -176,7 +176,7 @@ export class ReplayMachine {
     this.unpublished.add(call.kind);
     this.calls.cancel(call, this.now);
     const setback = lane.setbacks.get(id);
-    if (isTimeout && setback) this.timeouts.addCancellation(setback);
+    if (isTimeout && !isLoser && setback) this.timeouts.addCancellation(setback);
   }
 
   private onTimer(): void {

@@ -79,7 +79,8 @@ export type ReplayEvent =
       readonly outcome?: Omit<OutcomeEvent, 'type'>;
       readonly causes?: readonly number[];
     }
-  | { readonly type: 'cancel'; readonly id: number }
+  /** With `isLoser`, `race` has closed the wait. */
+  | { readonly type: 'cancel'; readonly id: number; readonly isLoser?: boolean }
   /** A replayed error can't be rebuilt, and its function may be called again. Or a new effect needs a slower replay first. */
   | { readonly type: 'repeat'; readonly id: number }
   /** The responses to `settle`, `wake` and `timer`. */

@@ -124,7 +124,7 @@ class ReplayMachine:
                 if self._status == "resting":
                     self._unpublished.add("outcome")
             case Cancel():
-                self._on_cancel(event.id)
+                self._on_cancel(event.id, event.is_loser)
             case Repeat():
                 for setback in self._calls.setbacks:
                     if setback.call.id == event.id:
@@ -191,7 +191,7 @@ class ReplayMachine:
         """A refused call stays pending until the attempt is closed."""
         return not self._closing or self._calls.work.is_running(parent)
 
-    def _on_cancel(self, id: int) -> None:
+    def _on_cancel(self, id: int, is_loser: bool) -> None:
         self._unstarted_holds.pop(id, None)
         if not (call := self._calls.open.get(id)):
             return self._calls.cancel_delivered(id, self._now)
@@ -203,7 +203,7 @@ class ReplayMachine:
         self._unsettle("other")
         self._unpublished.add(call.kind)
         self._calls.cancel(call, self._now)
-        if is_timeout and id in lane.setbacks:
+        if is_timeout and not is_loser and id in lane.setbacks:
             self._timeouts.add_cancellation(lane.setbacks[id])
 
     def _on_timer(self) -> None:

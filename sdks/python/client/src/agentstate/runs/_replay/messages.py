@@ -108,6 +108,8 @@ class Finish(NamedTuple):
 
 class Cancel(NamedTuple):
     id: int
+    is_loser: bool = False
+    """``race`` has closed the wait."""
 
 
 class Repeat(NamedTuple):
