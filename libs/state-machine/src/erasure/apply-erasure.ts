@@ -201,7 +201,7 @@ export function applyErasureRound(
   return done(state);
 }
 
-/** Does nothing if the group has nothing to erase. */
+/** Ignored if the group needs no round. */
 function requestEarlyRound(state: BatchState, tsMs: number): Applied {
   const round = readErasureRound(state.rows);
   const [erasure] = state.rows.scan({ ...tableRange(Table.erasures), limit: 1 });
