@@ -11,7 +11,12 @@ export const MARKER_BYTES = 12;
 export const REFERENCE_BYTES = MARKER_BYTES + 22;
 
 /** The tables whose large values move. Their rows are written once, and stay until they are deleted. */
-const VALUE_TABLES: readonly number[] = [Table.changes, Table.idempotencyRecords, Table.streamData];
+const VALUE_TABLES: readonly number[] = [
+  Table.changes,
+  Table.idempotencyRecords,
+  Table.recordVersions,
+  Table.streamData,
+];
 
 export const VALUE_RANGES: readonly KeyRange[] = VALUE_TABLES.map((table) => ({
   gte: Uint8Array.of(table),
