@@ -26,10 +26,7 @@ export function readConfig(environment: NodeJS.ProcessEnv, openFiles = MOST_OPEN
   const shards = read('SHARDS') ?? 1;
   const homeGroups =
     read('RAFT_GROUPS') ?? Math.min(MAX_HOME_GROUPS, Math.max(1, clusterNodes.length) * shards);
-  const walSegmentBytes = read('WAL_SEGMENT_BYTES') ?? 67_108_864;
-  const dataDir = dataDirOf(environment);
-  const walRetentionBytes =
-    read('WAL_RETENTION_BYTES') ?? logBudget(diskBytesOf(dataDir), walSegmentBytes, shards);
+  const { dataDir, walSegmentBytes, walRetentionBytes } = diskSettings(environment, shards);
   const files = fileBudget(openFiles, homeGroups / shards, walRetentionBytes / shards / walSegmentBytes);
   const config: ServerConfig = {
     dataDir,
@@ -108,6 +105,18 @@ export function capabilityKeyFiles(environment: NodeJS.ProcessEnv): readonly str
 /** Reads only the signing keys. Throws like {@link readConfig}, and also if there is no key or issuer. */
 export function readCapabilityKeys(environment: NodeJS.ProcessEnv): readonly CapabilityKey[] {
   return tokenSigners(reader(environment), false).capabilityKeys;
+}
+
+function diskSettings(
+  environment: NodeJS.ProcessEnv,
+  shards: number,
+): Pick<ServerConfig, 'dataDir' | 'walSegmentBytes' | 'walRetentionBytes'> {
+  const read = reader(environment);
+  const dataDir = dataDirOf(environment);
+  const walSegmentBytes = read('WAL_SEGMENT_BYTES') ?? 67_108_864;
+  const walRetentionBytes =
+    read('WAL_RETENTION_BYTES') ?? logBudget(diskBytesOf(dataDir), walSegmentBytes, shards);
+  return { dataDir, walSegmentBytes, walRetentionBytes };
 }
 
 /**
