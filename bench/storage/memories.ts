@@ -10,7 +10,7 @@ const WRITERS = 3;
 /** Bodies are slices of one random text. It is far longer than the window of any compression. */
 const TEXT = randomBytes(48 * 2 ** 20).toString('base64');
 const ERASED = -1;
-const RETRY_MS = 200;
+const RETRY_MS = 500;
 const WRITE_DEADLINE_MS = 60_000;
 const ERASURE_DEADLINE_MS = 900_000;
 

@@ -12,8 +12,10 @@ export interface MonthOptions {
   readonly dataDirs: readonly string[];
   readonly memories: Memories;
   readonly days: number;
-  /** The least length of a day. It also lasts until its erasure has a receipt. */
+  /** The least length of a day. */
   readonly seconds: number;
+  /** Whether a day lasts until its erasure has a receipt. Otherwise, the erasures of several days may share a round. */
+  readonly awaitsReceipts: boolean;
   readonly print: (line: string) => void;
 }
 
@@ -34,15 +36,20 @@ export class Month {
   }
 
   async run(): Promise<void> {
-    const { cluster, memories, days, seconds, print } = this.options;
+    const { cluster, memories, days, seconds, awaitsReceipts, print } = this.options;
     print(row('node-1, MiB', [...USES, 'kept', 'seconds']));
     await this.step('fill', () => memories.write(1));
     await this.awaitSnapshots();
+    const receipts: Promise<void>[] = [];
     for (let day = 1; day <= days; day++) {
       const isReplacing = cluster.nodes.length > REPLACED && day === Math.ceil(days / 2);
+      const receipt = memories.erase(day);
+      // A failure is reported below.
+      receipt.catch(() => undefined);
+      receipts.push(receipt);
       await this.step(`day ${day}`, () =>
         Promise.all([
-          memories.erase(day),
+          awaitsReceipts ? receipt : Promise.resolve(),
           memories.write(DAILY_SHARE),
           delay(seconds * 1_000),
           isReplacing ? this.replaceNode() : Promise.resolve(),
@@ -50,6 +57,7 @@ export class Month {
       );
       await this.awaitSnapshots();
     }
+    await this.step('receipts', () => Promise.all(receipts));
   }
 
   async stop(): Promise<void> {

@@ -30,6 +30,7 @@ const LINT_CACHE = process.env['CI'] ? '' : `--cache --cache-location ${CACHE}/e
 const PYTHON_SDK = 'sdks/python/client/check.sh';
 const JUNIT = '--junitxml="$TEST_REPORTS/pytest.xml"';
 const SIMULATOR = 'node dist/libs/testkit/src/simulator/run.js';
+const SMALL_MONTH = 'node dist/bench/run.js storage --divisor 40 --seconds 3';
 /** Only the checks named `seeds` use it. */
 const SEED = Number(process.env['FIRST_SEED'] || 21);
 
@@ -84,8 +85,10 @@ export const CHECKS = [
   { name: 'python/tests', set: 'gate', seconds: 130, command: `${PYTHON_SDK} package ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
   { name: 'sim', set: 'gate', seconds: 50, command: `${SIMULATOR} --distant --seeds 2` },
   { name: 'full-disks', set: 'gate', seconds: 30, command: `${SIMULATOR} --full-disks --seeds 6` },
+  { name: 'storage/three', set: 'gate', seconds: 150, command: `${SMALL_MONTH} --rows three` },
 
   // Repetitions under other conditions.
+  { name: 'storage/one', set: 'all', seconds: 110, command: `${SMALL_MONTH} --rows one` },
   { name: 'containers', set: 'full', seconds: 370, command: 'timeout --kill-after=2m 20m bash deploy/test/compose.sh', needs: ['curl', 'git', 'openssl'] },
   { name: 'langgraph/matrix', set: 'full', seconds: 600, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'FULL_MATRIX=1').command} -t 'langgraph tests'`, isSuite: true, needs: ['postgres', 'python'] },
   { name: 'langgraph/page', set: 'all', seconds: 60, ...tests('tools/adapters/langgraph-page.e2e.ts'), needs: ['chromium', 'python'] },
