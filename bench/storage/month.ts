@@ -3,7 +3,7 @@ import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { until } from '../../tools/launcher/until';
 import { replicated } from '../cluster/replicated';
-import type { ThreeNodes } from '../cluster/three-nodes';
+import { type ThreeNodes, urlsOf } from '../cluster/three-nodes';
 import type { Memories } from './memories';
 import { NodeUsage, USES } from './node-usage';
 
@@ -21,7 +21,6 @@ export interface MonthOptions {
 
 const DAILY_SHARE = 1 / 20;
 const REPLACED = 2;
-const SNAPSHOT_DEADLINE_MS = 300_000;
 
 const row = (name: string, cells: readonly (string | number)[]): string =>
   name.padEnd(14) +
@@ -38,8 +37,8 @@ export class Month {
   async run(): Promise<void> {
     const { cluster, memories, days, seconds, awaitsReceipts, print } = this.options;
     print(row('node-1, MiB', [...USES, 'kept', 'seconds']));
+    await this.takeDailySnapshot();
     await this.step('fill', () => memories.write(1));
-    await this.awaitSnapshots();
     const receipts: Promise<void>[] = [];
     for (let day = 1; day <= days; day++) {
       const isReplacing = cluster.nodes.length > REPLACED && day === Math.ceil(days / 2);
@@ -55,9 +54,10 @@ export class Month {
           isReplacing ? this.replaceNode() : Promise.resolve(),
         ]),
       );
-      await this.awaitSnapshots();
     }
     await this.step('receipts', () => Promise.all(receipts));
+    for (const usage of this.usages)
+      await until(`a snapshot on ${usage.name}`, () => usage.snapshotIds.length > 0);
   }
 
   async stop(): Promise<void> {
@@ -79,15 +79,20 @@ export class Month {
   private async step(name: string, work: () => Promise<unknown>): Promise<void> {
     const startMs = performance.now();
     await work();
+    await this.takeDailySnapshot();
     const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
     const { current, snapshotIds } = this.usages[0]!;
     this.options.print(row(name, [...USES.map((use) => current[use]), snapshotIds.length, seconds]));
     for (const usage of this.usages) usage.check();
   }
 
-  private async awaitSnapshots(): Promise<void> {
-    for (const usage of this.usages)
-      await until(`a snapshot on ${usage.name}`, () => usage.snapshotIds.length > 0, SNAPSHOT_DEADLINE_MS);
+  /** Like the job of the Helm chart. With a short `SNAPSHOT_INTERVAL`, a slow machine would take many in one day. */
+  private async takeDailySnapshot(): Promise<void> {
+    const { cluster, print } = this.options;
+    const headers = { 'snapshot-kind': 'scheduled' };
+    const response = await fetch(`${urlsOf(cluster)[0]}/admin/snapshot`, { method: 'POST', headers });
+    const text = await response.text();
+    if (!response.ok) print(`the daily snapshot failed: ${text}`);
   }
 
   private async replaceNode(): Promise<void> {

@@ -86,7 +86,6 @@ function environmentOf({ divisor, seconds }: StorageSettings): NodeJS.ProcessEnv
   return {
     RAFT_GROUPS: undefined,
     MEMORY_LIMIT_BYTES: `${MEMORY_MIB}MiB`,
-    SNAPSHOT_INTERVAL: `${seconds}`,
     HISTORY_RETENTION_SECONDS: `${seconds}`,
     ERASURE_ROUNDS_PER_DAY: '86400',
     WAL_SEGMENT_BYTES: `${Math.round(SEGMENT_BYTES / divisor)}`,
