@@ -7,7 +7,7 @@ export interface BackupPort {
    * target keeps failing; the caller then continues without them.
    */
   saveLog(group: GroupId, through: LogIndex): 'saved' | 'waiting' | 'lost';
-  /** One attempt of {@link saveLog}, for an operator who waits for free space. Never rejects. */
+  /** One attempt of {@link saveLog}, for the trimming that an operator requests. Never rejects. */
   tryToSaveLog(group: GroupId, through: LogIndex): Promise<void>;
   /** Whether a part must not be rewritten or deleted now: it is being uploaded, and the last upload has lost its part. */
   holdsPart(snapshotId: string, group: GroupId): boolean;
