@@ -47,6 +47,11 @@ export const LIMITS_OF_A_RUN = {
 /** Few enough that a run exceeds them, but enough for most interrupted watchers to resume. */
 export const SHORT_HISTORY = { historyRetentionCommits: 100 } as const;
 
+/** Often enough that faults, moves and erasures meet snapshots that are being taken or verified. */
+export const FREQUENT_SNAPSHOTS = {
+  snapshotPolicy: { ...LIMITS_OF_A_RUN.node.snapshotPolicy, intervalMs: 700 },
+} as const;
+
 /** Small enough that sending a state takes longer than the log keeps its entries while clients write. */
 export const SMALL_CHUNKS = { snapshotChunkBytes: 256 } as const;
 

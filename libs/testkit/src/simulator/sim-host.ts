@@ -18,17 +18,18 @@ import {
   type StateStore,
   type StateStores,
 } from '#replication';
-import { DEFLATE_OPTIONS, openArchive } from '#snapshots';
+import { type Archive, DEFLATE_OPTIONS, openArchive } from '#snapshots';
 import { type Log, LogCorruption, LogRepair, openLog } from '#wal';
 import { MemoryStateStores } from '../memory-state-store';
 import { SILENT_WATCH_OBSERVER } from '../silent-observer';
+import { SimCheckpoints } from '../sim-checkpoints';
 import { SimDisk } from '../sim-disk';
 import { sha256 } from '../state-replay';
 import { SimulationFailure } from './failure';
 import { type ClockError, HostClock } from './host-clock';
 import { LOG_FOLDER } from './log-corruption';
 import { LogImage } from './log-image';
-import { LIMITS_OF_A_RUN, SHORT_HISTORY, raftSettings } from './node-settings';
+import { FREQUENT_SNAPSHOTS, LIMITS_OF_A_RUN, SHORT_HISTORY, raftSettings } from './node-settings';
 import type { SeededStream } from './random';
 import { processDisk } from './process-disk';
 import type { SafetyRules } from './safety-rules';
@@ -55,6 +56,8 @@ export interface SimHostOptions {
   readonly clockError: ClockError;
   readonly bug: SimulatedBug | undefined;
   readonly forgets: boolean;
+  /** Whether the node takes scheduled snapshots, in which states of any size are checkpoints. */
+  readonly checkpoints: boolean;
   /** The work between two pauses of applying, and the time until the next turn of the event loop. */
   readonly steps: { readonly stepBytes: number; readonly turnMs: number } | undefined;
   readonly note: (what: string) => void;
@@ -315,16 +318,12 @@ export class SimHost {
     const inner = await this.openLog(life, clock, onFatal);
     if (!isLogHidden) this.checkRecovery(inner);
     const log = this.watch(inner);
-    const snapshots = await openArchive({
-      dir: SNAPSHOT_FOLDER,
-      disk: processDisk(this.disk, life),
-      // Compresses in this thread, since the order in which a thread pool responds is not repeatable.
-      compression: { deflate: (bytes) => Promise.resolve(deflateRawSync(bytes, DEFLATE_OPTIONS)) },
-    });
+    const snapshots = await this.openSnapshots(life);
     this.links = network.attach(member, life, (from) => this.accepts(from));
     const node = await Node.open({
       ...LIMITS_OF_A_RUN.node,
       ...(this.options.forgets ? SHORT_HISTORY : {}),
+      ...(this.options.checkpoints ? FREQUENT_SNAPSHOTS : {}),
       tuning: { ...LIMITS_OF_A_RUN.node.tuning, ...this.options.tuning },
       replicaLimits: { ...LIMITS_OF_A_RUN.node.replicaLimits, stepBytes: this.options.steps?.stepBytes },
       scratch: this.scratch,
@@ -348,10 +347,11 @@ export class SimHost {
           if (leader !== 0) rules.onLeader(group, term, leader);
           if (leader === member) this.options.onElected(this, group);
         },
-        corruptionFound: onBroken,
+        corruptionFound: (error) => life.alive && onBroken(error),
+        statesDiffer: (what) => onBroken(new SimulationFailure(what)),
         warning: (what, error) => {
           const isExpected = [StateError, StateDiskFull, StateDeleted].some((kind) => error instanceof kind);
-          if (!isExpected && life.alive) onBroken(error);
+          if (!isExpected && !isFaultOfSnapshot(what, error) && life.alive) onBroken(error);
           this.options.note(`node ${member} reports: ${what}: ${error.message}`);
         },
       },
@@ -361,6 +361,20 @@ export class SimHost {
     if (!life.alive) return;
     if (isLogHidden) throw new SimulationFailure(`node ${member} started under its identity without its log`);
     this.node = node;
+  }
+
+  private openSnapshots(life: Life): Promise<Archive> {
+    const disk = processDisk(this.disk, life);
+    const checkpoints = this.options.checkpoints ? new SimCheckpoints(disk) : undefined;
+    this.stores.checkpoints = checkpoints;
+    return openArchive({
+      dir: SNAPSHOT_FOLDER,
+      disk,
+      checkpoints,
+      leastStateBytes: 0,
+      // Compresses in this thread, since the order in which a thread pool responds is not repeatable.
+      compression: { deflate: (bytes) => Promise.resolve(deflateRawSync(bytes, DEFLATE_OPTIONS)) },
+    });
   }
 
   /** Opens the log as the server does: it repairs a corrupt one, and periodically records the end and reads the free space. */
@@ -523,6 +537,10 @@ export class SimHost {
     this.identity = this.options.identity;
   }
 }
+
+/** A stop or a fault of the disk may end the work on a snapshot at any time. */
+const isFaultOfSnapshot = (what: string, { message }: Error): boolean =>
+  /snapshot|erasing/.test(what) && /: simulated$|node is stopping|no usable state/.test(message);
 
 const otherDigest = (bytes: Uint8Array): string => [...sha256(bytes)].reverse().join('');
 

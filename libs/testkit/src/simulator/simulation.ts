@@ -66,6 +66,8 @@ export interface SimulationOptions {
   /** Whether the history is short; by default in every third seed. */
   readonly forgets?: boolean;
   readonly tuning?: Partial<NodeTuning>;
+  /** Whether nodes take frequent snapshots as checkpoints, and compare them. */
+  readonly checkpoints?: boolean;
   /** Overrides the traits that the seed selects. */
   readonly traits?: readonly Trait[];
   readonly faults?: readonly Fault[];
@@ -565,6 +567,7 @@ export class Simulation implements World {
       rules: this.rules,
       random,
       forgets: this.forgets,
+      checkpoints: this.options.checkpoints ?? false,
       steps: pauses ? SHORT_STEPS : undefined,
       clockError: this.clocks.ofNewMachine(random),
       bug: this.bug,
