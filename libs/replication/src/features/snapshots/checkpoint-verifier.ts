@@ -24,6 +24,8 @@ export const corruptPart = (snapshotId: string, group: GroupId): Error =>
  * manifest shows the remaining work, so it continues after a restart.
  */
 export class CheckpointVerifier {
+  /** The snapshot that is being read. */
+  snapshotId: string | undefined;
   private run: Promise<void> | undefined;
   private notBeforeMs = 0;
   private isStopped = false;
@@ -36,13 +38,17 @@ export class CheckpointVerifier {
     if (this.run !== undefined || this.isStopped || clock.monotonicMs() < this.notBeforeMs) return;
     const record = archive.records().findLast(({ parts }) => parts.some(awaitsDigest));
     if (record === undefined) return;
+    this.snapshotId = record.snapshotId;
     this.run = this.verify(record)
       .catch((error: unknown) => {
         this.notBeforeMs = clock.monotonicMs() + RETRY_MS;
         if (!this.isStopped)
           observer.warning('the verification of a snapshot failed; retrying', error as Error);
       })
-      .finally(() => (this.run = undefined));
+      .finally(() => {
+        this.run = undefined;
+        this.snapshotId = undefined;
+      });
   }
 
   async stop(): Promise<void> {

@@ -111,6 +111,7 @@ export class NodeSnapshots {
       ...options,
       peerParts: this.peerParts,
       records: () => this.named.records(),
+      isVerifying: ({ snapshotId }) => snapshotId === this.verifier.snapshotId,
       isUploading: ({ snapshotId, parts }) => parts.some(({ group }) => isUploading(snapshotId, group)),
     });
     this.room = new SnapshotRoom({

@@ -21,6 +21,7 @@ export interface SnapshotPrunerOptions {
   readonly records: () => readonly SnapshotRecord[];
   /** Whether a backup needs the snapshot to complete an upload. */
   readonly isUploading: (record: SnapshotRecord) => boolean;
+  readonly isVerifying: (record: SnapshotRecord) => boolean;
   readonly observer: Pick<SnapshotObserver, 'changed' | 'warning'>;
 }
 
@@ -87,11 +88,16 @@ export class SnapshotPruner {
     reason: string,
     most = Infinity,
   ): Promise<readonly SnapshotRecord[]> {
-    const { archive, log, records, peerParts, isUploading, observer } = this.options;
+    const { archive, log, records, peerParts, isUploading, isVerifying, observer } = this.options;
     if (chosen.length === 0) return [];
     const last = (await peerParts.withShards(records())).findLast(isVerified);
+    // If each snapshot were deleted during its verification, the last verified one would stay and grow indefinitely.
+    const isSuccessor = (record: SnapshotRecord): boolean =>
+      isVerifying(record) && record.createdMs > (last?.createdMs ?? 0);
     const mayGo = (record: SnapshotRecord): boolean =>
-      record.snapshotId !== last?.snapshotId && (log.space() === 'low' || !isUploading(record));
+      record.snapshotId !== last?.snapshotId &&
+      !isSuccessor(record) &&
+      (log.space() === 'low' || !isUploading(record));
     const unwanted = chosen
       .filter(mayGo)
       .slice(0, most)
