@@ -78,16 +78,17 @@ export class LogCopies {
       this.copies.get(keyOf(replica, step))?.copy ?? this.newCopy(replica, { work, ns, ...UNPLANNED });
     // A merge is a single command.
     if (work !== 'merge') this.keep(replica, step, copy);
-    await this.spend(copy, step.bytes, proposal.deadlineMs);
+    const endStep = await this.spend(copy, step.bytes, proposal.deadlineMs);
     try {
       return await next(proposal);
     } finally {
+      endStep();
       if (copy.isSpent) copy.release();
     }
   }
 
   /** A copy that has begun waits for half of its step's time, because trimming the log may soon free some room. */
-  private async spend(copy: LogCopy, stepBytes: number, deadlineMs: number): Promise<void> {
+  private async spend(copy: LogCopy, stepBytes: number, deadlineMs: number): Promise<() => void> {
     const { clock } = this.context;
     const untilMs = (clock.monotonicMs() + deadlineMs) / 2;
     for (;;) {

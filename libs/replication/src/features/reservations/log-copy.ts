@@ -1,4 +1,4 @@
-import type { Term } from '#contracts';
+import type { LogIndex, Term } from '#contracts';
 import type { RoomRequest } from '../../disk/disk-account';
 import type { MeasuredSize } from '../../group/copies/copy-sizes';
 import type { Replica } from '../../group/replica';
@@ -47,6 +47,8 @@ export class LogCopy {
   private remainingBytes: number;
   private unconfirmedBytes = 0;
   private lastStep: Promise<unknown> = Promise.resolve();
+  /** Resolves once all counted steps are applied here, or have failed. */
+  private allSteps: Promise<void> = Promise.resolve();
 
   constructor(
     private readonly plan: LogCopyPlan,
@@ -65,41 +67,49 @@ export class LogCopy {
   }
 
   /** Reserves the room that remains to be used, or confirms it. Rejects with `noRoom`, and then holds none. */
-  async hold(): Promise<void> {
+  async hold(after?: LogIndex): Promise<void> {
     const { replica, members, newId } = this.options;
     const request = this.request();
     // Background work asks again and again. It must not take room on one node that it can't use on another.
     if (this.id === undefined && this.isBackground)
       await members.askAll(replica, { action: 'check', request });
     const id = (this.id ??= newId());
-    this.unconfirmedBytes = 0;
     try {
-      await members.askAll(replica, { action: 'hold', id, request });
+      await members.askAll(replica, { action: 'hold', id, request, after });
     } catch (error) {
       if (this.id === id) this.release();
       throw error;
     }
   }
 
-  /** Counts a step before it enters the log. Rejects with `noRoom` if it must not. */
-  spend(stepBytes: number): Promise<void> {
+  /** Counts a step before it enters the log, and returns the function to call at its end. Rejects with `noRoom`. */
+  spend(stepBytes: number): Promise<() => void> {
     // A step must not pass while an earlier one waits for the members to confirm their room.
     const step = this.lastStep.then(() => this.spendInTurn(stepBytes));
     this.lastStep = step.catch(() => undefined);
     return step;
   }
 
-  private async spendInTurn(stepBytes: number): Promise<void> {
+  private async spendInTurn(stepBytes: number): Promise<() => void> {
     if (stepBytes > this.remainingBytes) {
       this.release();
       const excessBytes = this.spentBytes - this.plan.stepsBytes;
       const leastBytes = this.hasBegun ? this.options.confirmedBytes : 0;
       this.remainingBytes = Math.max(stepBytes, leastBytes, excessBytes * EXTENSION_SHARE);
     }
-    if (this.id === undefined || this.unconfirmedBytes >= this.options.confirmedBytes) await this.hold();
+    if (this.id === undefined || this.unconfirmedBytes >= this.options.confirmedBytes) {
+      // The free space of a member only shows the steps that it has applied.
+      await this.allSteps;
+      await this.hold(this.hasBegun ? this.options.replica.applied : undefined);
+      this.unconfirmedBytes = 0;
+    }
     this.spentBytes += stepBytes;
     this.unconfirmedBytes += stepBytes;
     this.remainingBytes -= stepBytes;
+    let end = (): void => undefined;
+    const ended = new Promise<void>((resolve) => (end = resolve));
+    this.allSteps = this.allSteps.then(() => ended);
+    return end;
   }
 
   /** After a refusal, the next step has to reserve its room again. */
