@@ -11,6 +11,7 @@ import { agentstate, dumped } from '../launcher/agentstate';
 import { Cluster } from '../launcher/cluster';
 import { damageFile, SmallDisk, testWithMount } from '../launcher/disk-faults';
 import { type NamespaceResponse, place } from '../launcher/namespace-admin';
+import { backedUp } from '../launcher/restores/backups';
 import { clientOf, filesIn, fill, largeText, verified } from '../launcher/restores/checkpoints';
 import { admin, listSnapshots, takeSnapshot } from '../launcher/restores/snapshots';
 
@@ -141,6 +142,24 @@ test('replicas share files with their checkpoints, from which an erasure and a p
       expect(await dumped(dataDir)).toEqual(bodies);
     },
   );
+});
+
+test('a backup that begins with a checkpoint restores it and the later writes', async () => {
+  const dataDir = await scratch.folder();
+  const backup = await scratch.folder();
+  const first = await scratch.start({ dataDir, environment: ENVIRONMENT });
+  const bodies = await fill(first.url, NS, 12);
+  await admin(first.url, 'POST', `trim-wal?snapshot_id=${await snapshotOf({ url: first.url, dataDir })}`);
+  await first.stop();
+  const environment = { ...ENVIRONMENT, BACKUP_TARGETS: `local=${backup}`, BACKUP_INTERVAL: '1' };
+  const second = await scratch.start({ dataDir, environment });
+  await clientOf(second.url).namespace(NS).put({ id: 'later', body: 1 });
+  await backedUp([second.url]);
+  await second.stop();
+  expect(filesIn(backup, /group-1\/snapshots\/.+\/\d/).length).toBeGreaterThan(1);
+  const other = await scratch.folder();
+  await succeed('restore', '--data-dir', other, '--from', backup);
+  expect(await dumped(other)).toEqual({ ...bodies, later: 1 });
 });
 
 testWithMount('a restore without room for a copy shares the value files', async () => {
