@@ -90,9 +90,9 @@ export class DeletionCompaction {
     await this.running;
   }
 
-  /** Compacts now, if there is room. The caller has the turn. */
-  async run(): Promise<void> {
-    if (!this.isStopped) await (this.running = this.compact().catch(() => undefined));
+  /** Compacts now, if that leaves `keptBytes` free. The caller has the turn. */
+  async run(keptBytes = 0): Promise<void> {
+    if (!this.isStopped) await (this.running = this.compact(keptBytes).catch(() => undefined));
   }
 
   private async check(): Promise<void> {
@@ -125,19 +125,20 @@ export class DeletionCompaction {
     return isQuiet && deadShare >= leastShare && isWorthwhile;
   }
 
-  private async compact(): Promise<void> {
+  private async compact(keptBytes: number): Promise<void> {
+    const makeRoomFor = (bytes: number): Promise<boolean> => this.makeRoomFor(bytes, keptBytes);
     // A write that finds the disk full interrupts the whole state.
-    if (!(await this.makeRoomFor(this.workingBytes + this.property('cur-size-all-mem-tables')))) return;
+    if (!(await makeRoomFor(this.workingBytes + this.property('cur-size-all-mem-tables')))) return;
     await this.database.flush();
     const { deletions } = this.rows();
     await this.compactRanges(false);
     for (let pass = 0; pass < BLOB_PASSES && !this.isStopped; pass++) {
       const { tableBytes, blobBytes, garbageBytes } = this.sizes();
       if (garbageBytes <= (tableBytes + blobBytes) / 16) break;
-      const isAtOnce = await this.makeRoomFor(
+      const isAtOnce = await makeRoomFor(
         blobBytes - garbageBytes + Math.min(tableBytes, MOST_WRITTEN.tableBytes),
       );
-      if (!isAtOnce && !(await this.makeRoomFor(this.workingBytes))) return;
+      if (!isAtOnce && !(await makeRoomFor(this.workingBytes))) return;
       // RocksDB skips the files of its last level unless a newer file overlaps them.
       if (!isAtOnce) for (const key of OUTER_KEYS) this.database.removeSync(key);
       await this.compactRanges(isAtOnce);
@@ -162,12 +163,12 @@ export class DeletionCompaction {
   }
 
   /** Returns whether this estimate fits on the disk, or else all live rows, which no compaction exceeds. */
-  private async makeRoomFor(bytes: number): Promise<boolean> {
+  private async makeRoomFor(bytes: number, keptBytes: number): Promise<boolean> {
     const { disk, readRows } = this.options;
     const { bavail, bsize } = await statfs(this.database.path);
-    const freeBytes = bavail * bsize - MIB;
+    const freeBytes = bavail * bsize - MIB - keptBytes;
     if (bytes < freeBytes) return true;
-    const roomBytes = freeBytes + (disk?.reserve.bytes ?? 0);
+    const roomBytes = freeBytes + (keptBytes > 0 ? 0 : (disk?.reserve.bytes ?? 0));
     let liveBytes = 0;
     for (const stepBytes of readRows(MIB / 4)) {
       if ((liveBytes += stepBytes) > roomBytes) break;

@@ -17,8 +17,6 @@ const RECOUNT_SHARE = 1 / 32;
 const PAUSE_FACTOR = 4;
 /** With less in RocksDB's blob files, nothing is migrated. Its own compactions remove the values that have moved. */
 const LEAST_BLOBS = { bytes: 8 * MIB, share: 1 / 16 };
-/** Each step of a migration ends with a compaction of all blob files, so a step has at least this share of them. */
-const LEAST_MIGRATED_SHARE = 1 / 8;
 /** A round moves at most this many bytes before it removes their old files. */
 const ROUND = { bytes: 128 * MIB, share: 1 / 16 };
 
@@ -105,7 +103,7 @@ export class ValueCollector {
       for (const row of page) {
         const reference = reader.referenceIn(...row);
         if (reference === undefined) continue;
-        reader.files.expect(reference);
+        reader.files.check(reference);
         const { file, offset, storedBytes } = reference;
         if (offset < (sizes.get(file) ?? 0)) deadBytes.set(file, (deadBytes.get(file) ?? 0) - storedBytes);
       }
@@ -118,7 +116,7 @@ export class ValueCollector {
     const { files } = this.options.reader;
     const usesOf = (isShared: (file: number) => boolean): readonly FileUse[] =>
       [...files.sizes]
-        .filter(([file]) => !this.emptied.has(file))
+        .filter(([file]) => !this.emptied.has(file) && !files.corrupt.has(file))
         .map(([file, bytes]) => {
           const deadBytes = this.deadBytes?.get(file) ?? 0;
           return { file, deadBytes, liveBytes: bytes - deadBytes, isShared: isShared(file) };
@@ -184,19 +182,20 @@ export class ValueCollector {
     return !mover.isBusy && blobBytes - this.unmovableBytes >= leastBytes;
   }
 
-  /** A step takes at most half of the room that the disk account has left, and then frees the old copies. */
+  /** A step takes half of the room that the disk account has left. The other half is for compacting the blob files. */
   private migrate(): Promise<void> {
     const { rocks, disk } = this.options;
     const spareBytes = async (): Promise<number> => (await this.freeBytes()) - (disk?.keptBytes() ?? 0);
     return inTurn(async () => {
       const stepBytes = (await spareBytes()) / 2;
-      if (stepBytes < rocks.blobBytes() * LEAST_MIGRATED_SHARE) return;
+      if (stepBytes < rocks.compaction.workingBytes) return;
       const isComplete = await this.moveRows(
         ([, value]) => (value.length >= LARGE_VALUE_BYTES ? value.length : 0),
         async () => (await spareBytes()) > stepBytes,
       );
       await this.options.tables.flush();
-      await rocks.compaction.run();
+      // Blob files without any live value are only deleted.
+      await rocks.compaction.run(isComplete ? 0 : disk?.keptBytes());
       if (isComplete) this.unmovableBytes = rocks.blobBytes();
     });
   }

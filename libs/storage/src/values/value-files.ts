@@ -45,6 +45,8 @@ export interface StoredValue {
 export class ValueFiles {
   /** The bytes of each file, by its number. */
   readonly sizes = new Map<number, number>();
+  /** The files in which a read has failed. */
+  readonly corrupt = new Set<number>();
   /** The only file that grows. */
   private growing: number | undefined;
 
@@ -70,10 +72,10 @@ export class ValueFiles {
     return existsSync(join(this.folder, USED_SPANS_FILE)) ? [USED_SPANS_FILE, ...names] : names;
   }
 
-  /** Throws `StateCorruption` if the file of a reference is missing or too short. */
-  expect({ file, offset, storedBytes }: Reference): void {
-    if (offset + storedBytes > (this.sizes.get(file) ?? 0))
-      throw this.corruption(file, 'is missing or too short');
+  /** Reports corruption if the file of a reference is missing or too short. */
+  check({ file, offset, storedBytes }: Reference): void {
+    const isLost = offset + storedBytes > (this.sizes.get(file) ?? 0);
+    if (isLost && !this.corrupt.has(file)) this.corruption(file, 'is missing or too short');
   }
 
   /** Returns the stored bytes of a value. Throws `StateCorruption`. */
@@ -152,6 +154,7 @@ export class ValueFiles {
 
   private corruption(file: number, problem: string): StateCorruption {
     const error = new StateCorruption(this.folder, `the file ${valueFileName(file)} ${problem}`);
+    this.corrupt.add(file);
     this.onCorruption?.(error);
     return error;
   }

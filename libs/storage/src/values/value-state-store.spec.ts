@@ -130,6 +130,16 @@ test.each<[string, (path: string) => void]>([
   expect(() => numbersIn(store)).toThrow(StateCorruption);
 });
 
+test("a corrupt value doesn't keep the other files from being freed", async () => {
+  await putAll(store, numbers(0, 50));
+  truncateSync(filesIn(folder, /values-\w+\.blob$/)[0]!, 100);
+  store.files.seal();
+  await putAll(store, numbers(50, 300));
+  store.write({ puts: [], deletes: numbers(1, 299).map(keyOf) });
+  await until(() => store.sharedBytes() <= 51 * VALUE_BYTES);
+  expect(numbersIn([[keyOf(299), store.get(keyOf(299))!]])).toEqual([299]);
+});
+
 describe('the blob files of an earlier release', () => {
   const all = numbers(0, 500);
   const isMigrated = () =>
