@@ -93,6 +93,26 @@ test('a lone node is restored after damage to its state, and its export after da
   );
 });
 
+test('the checkpoint of a corrupt state releases no log, so the previous one still restores all writes', async () => {
+  const dataDir = await scratch.folder();
+  const node = await scratch.start({ dataDir, environment: ENVIRONMENT });
+  await fill(node.url, NS);
+  const id = await snapshotOf({ url: node.url, dataDir });
+  const older = filesIn(dataDir, VALUES_OF_STATE);
+  const bodies = await fill(node.url, NS);
+  const isComplete = (file: string) => !older.includes(file) && statSync(file).size >= 2 ** 21;
+  const file = await until('a new value file', () => filesIn(dataDir, VALUES_OF_STATE).find(isComplete));
+  await damageFile(file, 'zeroed block', 0.75);
+  // The scrubber may find the damage first. The snapshot is then refused.
+  const trimmed = takeSnapshot(node.url).then(({ snapshot_id }) =>
+    admin(node.url, 'POST', `trim-wal?snapshot_id=${snapshot_id}`),
+  );
+  await expect(trimmed).rejects.toThrow(/409|503/);
+  await node.stop();
+  await restore(dataDir, id, '--to', 'latest');
+  expect(await dumped(dataDir)).toEqual(bodies);
+});
+
 test('an erasure reaches a checkpoint that a change of SHARDS has moved', async () => {
   const dataDir = await scratch.folder();
   const environment = { ...ENVIRONMENT, RAFT_GROUPS: '2' };

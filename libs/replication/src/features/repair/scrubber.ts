@@ -13,6 +13,8 @@ export interface ScrubberOptions extends NodeContext {
 /** Together 2.5 MiB per second at most. A step takes a few milliseconds. */
 const STEP_BYTES = 262_144;
 const STEP_PAUSE_MS = 100;
+/** The same after a corrupt checkpoint, whose file the state and other checkpoints may share. */
+const HURRIED_PAUSE_MS = 2;
 /** The pause after a pass is this many times as long as the pass, within the two limits. */
 const PAUSE_FACTOR = 20;
 const SHORTEST_PAUSE_MS = 15_000;
@@ -23,6 +25,9 @@ export class Scrubber {
   private nextPassMs: number;
   private pass: Promise<void> | undefined;
   private isStopped = false;
+  /** `due`: a hurried pass must begin, also if another one is under way. */
+  private hurry: 'due' | 'running' | undefined;
+  private corruptCheckpoints: readonly string[] = [];
   private needsSnapshot = false;
   private readonly corruptParts = new WeakSet<SnapshotPart>();
 
@@ -33,7 +38,10 @@ export class Scrubber {
   tick(): void {
     const { clock, isOpened, onWarning } = this.options;
     const startMs = clock.monotonicMs();
-    if (this.pass !== undefined || startMs < this.nextPassMs || !isOpened()) return;
+    if (this.findsCorruptCheckpoint()) this.hurry = 'due';
+    const isDue = this.hurry === 'due' || startMs >= this.nextPassMs;
+    if (this.pass !== undefined || !isDue || !isOpened()) return;
+    this.hurry = this.hurry === 'due' ? 'running' : undefined;
     this.pass = this.run()
       .catch((error: unknown) => {
         if (!this.isStopped) onWarning('the verification of stored data failed; retrying', error as Error);
@@ -49,6 +57,17 @@ export class Scrubber {
   /** The pass ends at its next pause, without using a file again. */
   stop(): void {
     this.isStopped = true;
+  }
+
+  /** Whether a checkpoint was found corrupt since the last call. */
+  private findsCorruptCheckpoint(): boolean {
+    const known = this.corruptCheckpoints;
+    this.corruptCheckpoints = this.options.archive
+      .records()
+      .flatMap(({ snapshotId, parts }) =>
+        parts.flatMap((part) => (part.isCorrupt ? `${snapshotId} ${part.group}` : [])),
+      );
+    return this.corruptCheckpoints.some((name) => !known.includes(name));
   }
 
   private async run(): Promise<void> {
@@ -101,7 +120,8 @@ export class Scrubber {
   }
 
   private async pause(): Promise<void> {
-    await new Promise<void>((resolve) => this.options.clock.after(STEP_PAUSE_MS, resolve));
+    const pauseMs = this.hurry ? HURRIED_PAUSE_MS : STEP_PAUSE_MS;
+    await new Promise<void>((resolve) => this.options.clock.after(pauseMs, resolve));
     if (this.isStopped) throw new Error('the node is stopping');
   }
 }

@@ -1,4 +1,5 @@
 import {
+  META_GROUP,
   StateError,
   type GivenUp,
   type GroupId,
@@ -17,7 +18,7 @@ import type { CheckpointTaker } from './checkpoint-taker';
 import { Gathering } from './gathering';
 import type { HoldPoints } from './log-hold';
 import { PartQueue } from './part-queue';
-import { awaitsDigest, describeGaps, gapsOf, isComplete } from './snapshot-gaps';
+import { describeGaps, gapsOf, isComplete, isUnproven } from './snapshot-gaps';
 import type { SnapshotRoom } from './snapshot-room';
 
 /** Receives the results of named snapshots. */
@@ -105,10 +106,7 @@ export class NamedSnapshots {
   /** Returns the log indexes from which the group's log can be rolled forward. */
   pointsOf(group: GroupId): HoldPoints {
     const records = this.recordsWith(group);
-    // If the only state is corrupt, so is its checkpoint, and the data is in the previous snapshot and its log.
-    const isUnproven = (part: SnapshotPart): boolean =>
-      part.group === group && part.checkpoint?.isDetached === true && awaitsDigest(part);
-    const proven = records.findLastIndex(({ parts }) => !parts.some(isUnproven)) + 1;
+    const proven = records.findLastIndex((record) => !isUnproven(record)) + 1;
     const indexes = records.map((record) => indexIn(record, group));
     const taken = [...this.gathered.values()].flatMap(({ taken }) => taken.get(group) ?? []);
     return { published: indexes.slice(0, proven), coming: [...indexes.slice(proven), ...taken] };
@@ -202,7 +200,7 @@ export class NamedSnapshots {
    * `through`. Returns `undefined` until a snapshot exists from which the remaining log can be rolled forward.
    */
   lostByCut(group: GroupId, floor: number, through: LogIndex): readonly GivenUp[] | undefined {
-    const own = this.recordsWith(group);
+    const own = this.recordsWith(group).filter((record) => !isUnproven(record));
     const firstFrom = (index: number): SnapshotRecord | undefined =>
       own.find((record) => indexIn(record, group) >= index);
     const [oldest, base] = [firstFrom(floor), firstFrom(through)];
@@ -225,7 +223,10 @@ export class NamedSnapshots {
     const { clusterId } = this.options.identity;
     const lacksGroup = ({ missing = [], parts }: SnapshotRecord): boolean =>
       missing.includes(group) || parts.some((part) => part.group === group && part.isCorrupt);
-    return this.records().filter((record) => record.clusterId === clusterId && !lacksGroup(record));
+    const records = this.records().filter((record) => record.clusterId === clusterId && !lacksGroup(record));
+    // The last complete snapshot only rolls forward with the log of the meta group, which is small.
+    const lastComplete = records.findLastIndex((record) => isComplete(record));
+    return group === META_GROUP && lastComplete >= 0 ? records.slice(0, lastComplete + 1) : records;
   }
 
   /** Returns `undefined` if the snapshot is published or has failed. */

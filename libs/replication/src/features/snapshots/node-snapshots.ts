@@ -17,7 +17,7 @@ import { LogHold } from './log-hold';
 import { LogRelease } from './log-release';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
-import { awaitsDigest, type Gaps } from './snapshot-gaps';
+import { awaitsDigest, type Gaps, isUnproven } from './snapshot-gaps';
 import { SnapshotNotices } from './snapshot-notices';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
 import { SnapshotPruner } from './snapshot-pruner';
@@ -170,8 +170,10 @@ export class NodeSnapshots {
     return this.peerParts.mismatches;
   }
 
+  /** Whether a snapshot is on its way that will release the log, so that another one wouldn't help. */
   get isWriting(): boolean {
-    return this.named.isWriting;
+    const newest = this.named.records().at(-1);
+    return this.named.isWriting || (newest !== undefined && isUnproven(newest));
   }
 
   /** Deletes old snapshots, and leftovers of groups that this node no longer holds, once all replicas are open. */

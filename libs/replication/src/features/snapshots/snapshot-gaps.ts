@@ -38,6 +38,14 @@ export function awaitsDigest({ digest, revision, isCorrupt }: SnapshotPart): boo
   return digest === '' && revision === undefined && !isCorrupt;
 }
 
+/**
+ * Whether no log may be trimmed for this snapshot yet. If the only state of a group is corrupt, so is its new checkpoint,
+ * and the data is only in the previous snapshot and the logs after it.
+ */
+export function isUnproven({ parts }: Pick<SnapshotRecord, 'parts'>): boolean {
+  return parts.some((part) => part.checkpoint?.isDetached === true && awaitsDigest(part));
+}
+
 export function isVerified(record: Pick<SnapshotRecord, 'parts' | 'missing'>): boolean {
   return isComplete(record) && !record.parts.some(awaitsDigest);
 }

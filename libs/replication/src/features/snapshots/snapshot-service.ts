@@ -21,6 +21,7 @@ import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { BackupPort } from './backup-port';
 import type { NamedSnapshots } from './named-snapshots';
 import type { PeerParts } from './peer-parts';
+import { isUnproven } from './snapshot-gaps';
 import type { SnapshotNotices } from './snapshot-notices';
 import type {
   DumpStream,
@@ -59,6 +60,7 @@ const LEADER_PATIENCE_MS = 2_000;
 const PROPOSAL_TIMEOUT_MS = 10_000;
 /** Limits the time without progress, not the duration of a snapshot. */
 const TAKING_TIMEOUT_MS = 300_000;
+const PROOF_CHECK_MS = 100;
 const READ_TIMEOUT_MS = 10_000;
 
 /** Implements operators' requests about snapshots. */
@@ -103,8 +105,8 @@ export class SnapshotService implements SnapshotOperations {
   }
 
   async trim(snapshotId: string): Promise<readonly LogSegment[]> {
-    const { snapshots, driver, log, clusterId } = this.options;
-    const record = snapshots.record(snapshotId);
+    const { driver, log, clusterId } = this.options;
+    const record = await this.proven(snapshotId);
     if (record === undefined) {
       throw new StateError('not_found', 'This node has no snapshot with this id.');
     }
@@ -114,6 +116,11 @@ export class SnapshotService implements SnapshotOperations {
         'The snapshot was taken before this node was restored, so it belongs to another log.',
       );
     }
+    if (record.parts.some(({ isCorrupt }) => isCorrupt))
+      throw new StateError(
+        'conflict',
+        'The snapshot is corrupt, so a restore still needs the log before it.',
+      );
     for (const { group, index } of record.parts) {
       const replica = driver.get(group);
       if (replica !== undefined) await this.trimGroup(replica, index);
@@ -197,6 +204,19 @@ export class SnapshotService implements SnapshotOperations {
   ): Promise<readonly LogEntry[]> {
     const [low, high] = [after + 1, through + 1] as [LogIndex, LogIndex];
     return new Promise((resolve) => resolve(this.options.log.entries(group, low, high, maxBytes)));
+  }
+
+  /** Resolves with the snapshot once the log may be trimmed for it, or once it has turned out to be corrupt. */
+  private async proven(snapshotId: string): Promise<SnapshotRecord | undefined> {
+    const { snapshots, clock } = this.options;
+    const untilMs = clock.monotonicMs() + TAKING_TIMEOUT_MS;
+    for (;;) {
+      const record = snapshots.record(snapshotId);
+      if (record === undefined || !isUnproven(record)) return record;
+      if (clock.monotonicMs() >= untilMs)
+        throw new StateError('not_ready', 'The snapshot is still being verified; try again later.');
+      await new Promise<void>((resolve) => clock.after(PROOF_CHECK_MS, resolve));
+    }
   }
 
   private allGroups(): readonly GroupId[] {
