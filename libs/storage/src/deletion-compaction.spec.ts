@@ -51,6 +51,7 @@ test.each([
     isLow: () => isLow,
     isAwaited: () => isAwaited,
     keptBytes: () => 0,
+    marginBytes: () => 0,
     reserve: { bytes: 0, release: () => Promise.resolve() },
   };
   const options = { memory: DEFAULT_STATE_MEMORY, create: true, disk };

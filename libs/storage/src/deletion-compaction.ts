@@ -39,6 +39,8 @@ export interface DiskSpace {
   readonly isAwaited: () => boolean;
   /** The free space that the disk account keeps for writes and for other copies. */
   readonly keptBytes: () => number;
+  /** The part of it below which the node refuses writes. */
+  readonly marginBytes: () => number;
   /** Space that the node has set aside for compactions. */
   readonly reserve: { readonly bytes: number; release(): Promise<void> };
 }

@@ -150,6 +150,7 @@ export class Storage {
         isLow: () => this.log?.space() === 'low',
         isAwaited: () => this.isRoomAwaited(),
         keptBytes: () => this.keptBytes(),
+        marginBytes: () => this.log?.stats().marginBytes ?? Infinity,
         reserve: this.ballast,
       },
       onHung: this.fail,

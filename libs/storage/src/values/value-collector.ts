@@ -149,8 +149,9 @@ export class ValueCollector {
     const { disk, reader } = this.options;
     const freeBytes = await this.freeBytes();
     const keptBytes = disk?.keptBytes() ?? 0;
-    // A disk that refuses writes only recovers if the next snapshot no longer has the dead values.
-    const lastingBytes = freeBytes - (this.pressure === 'low' ? keptBytes / 4 : keptBytes);
+    // A disk that lacks room only recovers if the next snapshot no longer has the dead values.
+    const leftBytes = { none: keptBytes, awaited: disk?.marginBytes() ?? 0, low: keptBytes / 4 };
+    const lastingBytes = freeBytes - leftBytes[this.pressure];
     const roundBytes = Math.max(ROUND.bytes, reader.files.bytes * ROUND.share);
     const fitting = thatFit(files, { lastingBytes, temporaryBytes: Math.min(lastingBytes, roundBytes) });
     if (fitting.length > 0 || this.emptied.size > 0) return fitting;

@@ -160,7 +160,7 @@ describe('the blob files of an earlier release', () => {
     const reserve = { bytes: 0, release: () => Promise.resolve() };
     stores = new RocksStateStores({
       folder,
-      disk: { isLow: () => false, isAwaited: () => false, keptBytes, reserve },
+      disk: { isLow: () => false, isAwaited: () => false, keptBytes, marginBytes: () => 0, reserve },
     });
     await open();
     await until(() => keptBytes.mock.calls.length >= 2);

@@ -275,10 +275,17 @@ export class NodeSnapshots {
     return expiredSnapshots(this.named.records(), this.options.policy, true).length === 0;
   }
 
-  /** Whether the disk is nearly full, and a new snapshot fits and releases clearly more space than it takes. */
+  /** A waiting copy only counts where checkpoints keep the deleted values of their states. */
+  private lacksRoom(): boolean {
+    const { log, disk } = this.options;
+    if (log.space() === 'low') return true;
+    return disk.status().waits.some(({ work }) => work !== 'snapshot') && this.stateBytes('linked') > 0;
+  }
+
+  /** Whether the disk lacks room, and a new snapshot fits and releases clearly more space than it takes. */
   private wouldFreeDisk(): boolean {
     const { archive, log, driver, policy } = this.options;
-    if (log.space() !== 'low' || driver.isDiskFull || driver.isDiskHung || this.isAdvancing) return false;
+    if (!this.lacksRoom() || driver.isDiskFull || driver.isDiskHung || this.isAdvancing) return false;
     const newest = this.named.records().at(-1);
     const replaced = newest !== undefined && yieldsToFullDisk(newest, policy) ? [newest] : [];
     const releasedBytes = archive.bytes(replaced) + this.hold.heldBytes;
