@@ -47,7 +47,8 @@ testWithMount(
   async () => {
     const dataDir = await scratch.folder();
     disk = await SmallDisk.mount(dataDir, 160);
-    const node = await scratch.start({ dataDir, environment: { WAL_SEGMENT_BYTES: '1MiB' } });
+    const environment = { WAL_SEGMENT_BYTES: '1MiB', WAL_RETENTION_BYTES: '1GiB' };
+    const node = await scratch.start({ dataDir, environment });
     const send = async (method: string, path: string, body?: object): Promise<Record<string, unknown>> => {
       const request = {
         method,
@@ -57,7 +58,8 @@ testWithMount(
       return (await fetch(`${node.url}${path}`, request)).json() as Promise<Record<string, unknown>>;
     };
     for (let at = 0; at < 20; at++) await new Client(node.url, NS).put(`o${at}`, random(800_000));
-    await disk.fill(45);
+    // A copy needs 16 MB in the state and in the log, beyond the margin.
+    await disk.fill(34);
 
     const shortage = { node_id: expect.any(String) as string, missing_bytes: expect.any(Number) as number };
     expect(await send('POST', `/v1/${NS}/fork`, { to: 'copy' })).toMatchObject({ status: 507, ...shortage });
