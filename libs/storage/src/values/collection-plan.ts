@@ -1,6 +1,6 @@
 import { fullFileBytes } from './value-files';
 
-/** How much the disk needs space: not at all, for a copy that waits, or because it refuses writes. */
+/** The need for space. `awaited`: a copy waits for room. `low`: the node refuses writes. */
 export type Pressure = 'none' | 'awaited' | 'low';
 
 /** The share of all bytes that may be dead. With less, the same values would be moved more often. */

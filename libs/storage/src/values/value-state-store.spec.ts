@@ -1,4 +1,4 @@
-/** Goal: large values are written once and freed, and no move changes what a read returns. */
+/** Goal: large values are written once and freed, and no move changes the result of a read. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
