@@ -12,10 +12,8 @@ export interface MonthOptions {
   readonly dataDirs: readonly string[];
   readonly memories: Memories;
   readonly days: number;
-  /** The least length of a day. */
+  /** The least length of a day. It also lasts until its erasure has a receipt. */
   readonly seconds: number;
-  /** Whether a day lasts until its erasure has a receipt. Otherwise, the erasures of several days may share a round. */
-  readonly awaitsReceipts: boolean;
   readonly print: (line: string) => void;
 }
 
@@ -35,27 +33,21 @@ export class Month {
   }
 
   async run(): Promise<void> {
-    const { cluster, memories, days, seconds, awaitsReceipts, print } = this.options;
+    const { cluster, memories, days, seconds, print } = this.options;
     print(row('node-1, MiB', [...USES, 'kept', 'seconds']));
     await this.takeDailySnapshot();
     await this.step('fill', () => memories.write(1));
-    const receipts: Promise<void>[] = [];
     for (let day = 1; day <= days; day++) {
       const isReplacing = cluster.nodes.length > REPLACED && day === Math.ceil(days / 2);
-      const receipt = memories.erase(day);
-      // A failure is reported below.
-      receipt.catch(() => undefined);
-      receipts.push(receipt);
       await this.step(`day ${day}`, () =>
         Promise.all([
-          awaitsReceipts ? receipt : Promise.resolve(),
+          memories.erase(day),
           memories.write(DAILY_SHARE),
           delay(seconds * 1_000),
           isReplacing ? this.replaceNode() : Promise.resolve(),
         ]),
       );
     }
-    await this.step('receipts', () => Promise.all(receipts));
     for (const usage of this.usages)
       await until(`a snapshot on ${usage.name}`, () => usage.snapshotIds.length > 0);
   }

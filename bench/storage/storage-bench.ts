@@ -66,7 +66,7 @@ async function runRow(nodes: number, objects: number, settings: StorageSettings)
     const cluster = await agentstateNodes(folder, environmentOf(settings), nodes);
     const memories = new Memories(urlsOf(cluster)[0]!, objects);
     // A round of erasures takes several seconds at any size.
-    const month = new Month({ cluster, dataDirs, memories, awaitsReceipts: divisor === 1, ...settings });
+    const month = new Month({ cluster, dataDirs, memories, ...settings });
     const snapshotId = await runToSnapshot(month, cluster, print);
     // A restore keeps the old data, so it gets a larger disk.
     const copy = path.join(folder, 'restored');
@@ -105,7 +105,7 @@ async function runToSnapshot(
     return (await takeSnapshot(cluster.nodes.at(-1)!)).snapshotId;
   } catch (error) {
     for (const [at, { output }] of cluster.nodes.entries())
-      print(`The last output of node-${at + 1}:\n${output}`);
+      print(`The last output of node-${at + 1}:\n${output.replaceAll(/^.*"audit":true.*\n/gm, '')}`);
     throw error;
   } finally {
     await month.stop();
