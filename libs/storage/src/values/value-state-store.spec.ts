@@ -100,6 +100,8 @@ test('deleted values are freed, once the reads that began before have ended', as
   const flush = jest.spyOn(store.tables, 'flush');
   store.write({ puts: [], deletes: all.filter((number) => number % 4 > 0).map(keyOf) });
   await until(() => flush.mock.calls.length > 0);
+  await flush.mock.results[0]!.value;
+  // A checkpoint waits for a removal that has begun.
   await store.checkpoint(join(folder, 'after-the-round'));
   expect(numbersIn(scan)).toEqual(all);
   expect(numbersIn([[keyOf(1), pin.get(keyOf(1))!]])).toEqual([1]);
