@@ -114,4 +114,5 @@ export type {
   CopyProgress,
   OpenCheckpoint,
 } from './checkpoints';
+export { rowPieces } from './row-pieces';
 export { isSnapshotRow } from './features/snapshots/edited-rows';

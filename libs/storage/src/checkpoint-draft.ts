@@ -1,9 +1,8 @@
 import { copyFile, mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { CheckpointDraft, CopyProgress, StateStore } from '#replication';
+import { type CheckpointDraft, type CopyProgress, rowPieces, type StateStore } from '#replication';
 import type { WriteSet } from '#state-machine';
-import type { Row } from './derived-scan';
 import { syncFolder } from './generation-pointer';
 import { PackedStateStore } from './packed-state-store';
 import { isDataFile, type StateMemory } from './rocks-options';
@@ -14,9 +13,6 @@ import { ALL_ROWS, SharedCopy } from './values/shared-copy';
 import { UsedSpans } from './values/used-spans';
 import { ValueFiles } from './values/value-files';
 import { ValueReader } from './values/value-reader';
-
-/** Rows that are copied without a break. */
-const PIECE = { rows: 512, bytes: 1_048_576 };
 
 /** A writable clone of a checkpoint. Its value files never change. */
 export class RocksCheckpointDraft extends ValueReader implements CheckpointDraft, StateStore {
@@ -58,7 +54,7 @@ export class RocksCheckpointDraft extends ValueReader implements CheckpointDraft
     );
     try {
       const copy = SharedCopy.begin(this, target, new ValueFiles(folder));
-      for (const piece of piecesOf((copy ? this.tables : this).scan(ALL_ROWS))) {
+      for (const piece of rowPieces((copy ? this.tables : this).scan(ALL_ROWS))) {
         const puts = piece.filter(([key]) => keeps(key));
         for (const [key, stored] of puts) copy?.add(key, stored);
         target.write({ puts, deletes: [] });
@@ -94,17 +90,4 @@ export class RocksCheckpointDraft extends ValueReader implements CheckpointDraft
     await rm(this.files.folder, { recursive: true, force: true });
     releaseUnclosed(this.files.folder);
   }
-}
-
-function* piecesOf(rows: Iterable<Row>): Generator<readonly Row[], void, void> {
-  const piece: Row[] = [];
-  let bytes = 0;
-  for (const row of rows) {
-    piece.push(row);
-    bytes += row[1].length;
-    if (piece.length < PIECE.rows && bytes < PIECE.bytes) continue;
-    yield piece.splice(0);
-    bytes = 0;
-  }
-  yield piece;
 }

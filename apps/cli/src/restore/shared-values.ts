@@ -11,8 +11,6 @@ export interface RestoredStates {
   readonly opened: Map<GroupId, StateStore>;
 }
 
-const PIECE_ROWS = 512;
-const PIECE_BYTES = 1_048_576;
 const ALL_KEYS = { gte: Uint8Array.of(0), lt: Uint8Array.of(0xff) };
 
 /** Replaces the empty state of a group by the rows of a checkpoint. */
@@ -36,21 +34,15 @@ async function replaceState(
   source: StateStore,
   keeps: (key: Uint8Array) => boolean,
 ): Promise<void> {
+  const { rowPieces } = await import('#replication');
   const next = await stores.begin(group);
   const before = opened.get(group);
   opened.set(group, next.store);
   try {
-    const piece: (readonly [Uint8Array, Uint8Array])[] = [];
-    let bytes = 0;
-    for (const row of next.rowsFrom?.(source) ?? source.scan(ALL_KEYS)) {
-      if (keeps(row[0])) piece.push(row);
-      bytes += row[1].length;
-      if (piece.length < PIECE_ROWS && bytes < PIECE_BYTES) continue;
-      next.store.write({ puts: piece.splice(0), deletes: [] });
-      bytes = 0;
+    for (const piece of rowPieces(next.rowsFrom?.(source) ?? source.scan(ALL_KEYS))) {
+      next.store.write({ puts: piece.filter(([key]) => keeps(key)), deletes: [] });
       await nextTurn();
     }
-    next.store.write({ puts: piece, deletes: [] });
     await next.install();
   } finally {
     await before?.close();

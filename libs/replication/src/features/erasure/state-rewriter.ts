@@ -4,6 +4,7 @@ import type { StateCopies, StateCopy } from '../../group/copies/state-copies';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import { UncertainInstall } from '../../group/uncertain-install';
+import { rowPieces } from '../../row-pieces';
 import { DoubledStore } from './doubled-store';
 import { ReplacedStates, type ReplacedStatesOptions } from './replaced-states';
 
@@ -19,9 +20,6 @@ export interface StateRewriterOptions extends ReplacedStatesOptions {
   readonly onWarning: (what: string, error: Error) => void;
 }
 
-/** Rows that are copied without a break, so that nothing waits for long. */
-const PIECE_ROWS = 512;
-const PIECE_BYTES = 1_048_576;
 const FIRST_KEY = new Uint8Array([0]);
 const AFTER_LAST_KEY = new Uint8Array([0xff]);
 
@@ -80,13 +78,11 @@ export class StateRewriter {
   private async copyAndInstall(replica: Replica, next: StateCopy): Promise<StateStore> {
     const before = replica.store;
     const doubled = new DoubledStore(before, next.store);
-    let rows: Iterator<readonly [Uint8Array, Uint8Array]> | undefined;
     try {
-      rows = (next.rowsFrom?.(before) ?? before.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY }))[
-        Symbol.iterator
-      ]();
+      const rows = next.rowsFrom?.(before) ?? before.scan({ gte: FIRST_KEY, lt: AFTER_LAST_KEY });
       replica.swapStore(doubled);
-      while (this.copyPiece(rows, doubled)) {
+      for (const piece of rowPieces(rows)) {
+        doubled.copyRows(piece);
         await new Promise<void>((resolve) => this.options.clock.soon(resolve));
         if (!this.isHeld(replica)) throw new Error('the replica is being removed');
         next.checkRoom();
@@ -98,7 +94,6 @@ export class StateRewriter {
         this.options.onFatal(error);
         throw error;
       }
-      rows?.return?.();
       replica.swapStore(before);
       replica.applier.resume();
       await next.abandon();
@@ -107,22 +102,6 @@ export class StateRewriter {
     replica.swapStore(next.store);
     replica.applier.resume();
     return before;
-  }
-
-  private copyPiece(rows: Iterator<readonly [Uint8Array, Uint8Array]>, into: DoubledStore): boolean {
-    const piece: (readonly [Uint8Array, Uint8Array])[] = [];
-    let isMore = true;
-    let bytes = 0;
-    while (isMore && piece.length < PIECE_ROWS && bytes < PIECE_BYTES) {
-      const row = rows.next();
-      if (row.done === true) isMore = false;
-      else {
-        piece.push(row.value);
-        bytes += row.value[1].length;
-      }
-    }
-    into.copyRows(piece);
-    return isMore;
   }
 
   private isHeld(replica: Replica): boolean {
