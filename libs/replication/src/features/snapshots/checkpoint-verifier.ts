@@ -4,17 +4,22 @@ import type { Clock } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
 import { pauseAfterPiece } from './piece-pace';
-import { awaitsDigest } from './snapshot-gaps';
+import { awaitsDigest, isUnproven } from './snapshot-gaps';
+import { kindOf } from './snapshot-retention';
 
 export interface CheckpointVerifierOptions {
   readonly archive: SnapshotArchive;
   readonly clock: Clock;
   readonly digest: Digest;
+  readonly hasBackup: boolean;
   readonly observer: Pick<SnapshotObserver, 'corrupt' | 'warning'>;
   readonly onVerified: (record: SnapshotRecord, part: SnapshotPart) => void;
 }
 
 const RETRY_MS = 30_000;
+/** The pause after a piece for which no log, backup or operator waits, as a multiple of the piece's duration. */
+const UNHURRIED_PAUSE = 9;
+const LONGEST_PAUSE_MS = 500;
 
 export const corruptPart = (snapshotId: string, group: GroupId): Error =>
   new Error(`group ${group} of the snapshot ${snapshotId} is corrupt, and can't be restored`);
@@ -56,13 +61,22 @@ export class CheckpointVerifier {
     await this.run;
   }
 
+  /** Work that waits for the disk at each step, such as an erasure, would otherwise also wait for a piece each time. */
+  private rest(pieceMs: number): Promise<void> {
+    const pauseMs = Math.min(Math.max(0, pieceMs * UNHURRIED_PAUSE), LONGEST_PAUSE_MS);
+    return new Promise((resolve) => this.options.clock.after(Math.ceil(pauseMs), resolve));
+  }
+
   private async verify(record: SnapshotRecord): Promise<void> {
-    const { archive, clock, digest, observer, onVerified } = this.options;
+    const { archive, clock, digest, hasBackup, observer, onVerified } = this.options;
     const { snapshotId } = record;
+    const isAwaited = isUnproven(record) || hasBackup || kindOf(record) === 'snap';
     for (const part of record.parts.filter(awaitsDigest)) {
       let startMs = Infinity;
       await archive.read(snapshotId, part, digest, async () => {
-        await pauseAfterPiece(clock, startMs, clock.monotonicMs());
+        const endMs = clock.monotonicMs();
+        if (isAwaited) await pauseAfterPiece(clock, startMs, endMs);
+        else await this.rest(endMs - startMs);
         if (this.isStopped) throw new Error('the node is stopping');
         startMs = clock.monotonicMs();
       });

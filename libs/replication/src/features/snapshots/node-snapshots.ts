@@ -17,7 +17,7 @@ import { LogHold } from './log-hold';
 import { LogRelease } from './log-release';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
-import { awaitsDigest, type Gaps, isUnproven } from './snapshot-gaps';
+import { type Gaps, isUnproven } from './snapshot-gaps';
 import { SnapshotNotices } from './snapshot-notices';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
 import { SnapshotPruner } from './snapshot-pruner';
@@ -39,6 +39,7 @@ export interface NodeSnapshotsOptions {
   readonly identity: NodeIdentity;
   readonly region: string;
   readonly archive: SnapshotArchive;
+  readonly stores: StateStores;
   readonly scratch: StateStores;
   readonly policy: SnapshotPolicy;
   readonly driver: Driver;
@@ -125,6 +126,7 @@ export class NodeSnapshots {
     this.checkpoints = new CheckpointTaker({ ...options, clusterId, room: this.room, hasBackup });
     this.verifier = new CheckpointVerifier({
       ...options,
+      hasBackup,
       onVerified: (record, part) => this.advanced(record, [part]),
     });
     this.named = new NamedSnapshots({
@@ -256,11 +258,6 @@ export class NodeSnapshots {
     });
   }
 
-  /** Whether the newest snapshot is unfinished or unverified, so that the older ones can't go yet. */
-  private get isAdvancing(): boolean {
-    return this.isWriting || this.named.records().at(-1)?.parts.some(awaitsDigest) === true;
-  }
-
   /** Returns the size of the states whose parts would have this form. */
   private stateBytes(form: PartForm): number {
     const replicas = [...this.options.driver.all()].filter(
@@ -271,24 +268,26 @@ export class NodeSnapshots {
 
   /** Whether the held log fills the disk, and neither a new snapshot nor the deletion of old ones frees it. */
   private isFilledByLog(): boolean {
-    if (!this.hold.fillsDisk || this.isAdvancing || this.wouldFreeDisk()) return false;
+    if (!this.hold.fillsDisk || this.isWriting || this.wouldFreeDisk()) return false;
     return expiredSnapshots(this.named.records(), this.options.policy, true).length === 0;
   }
 
   /** A waiting copy only counts where checkpoints keep the deleted values of their states. */
   private lacksRoom(): boolean {
     const { log, disk } = this.options;
-    if (log.space() === 'low') return true;
+    if (log.space() === 'low' || this.pruner.needsSnapshot) return true;
     return disk.status().waits.some(({ work }) => work !== 'snapshot') && this.stateBytes('linked') > 0;
   }
 
   /** Whether the disk lacks room, and a new snapshot fits and releases clearly more space than it takes. */
   private wouldFreeDisk(): boolean {
     const { archive, log, driver, policy } = this.options;
-    if (!this.lacksRoom() || driver.isDiskFull || driver.isDiskHung || this.isAdvancing) return false;
-    const newest = this.named.records().at(-1);
-    const replaced = newest !== undefined && yieldsToFullDisk(newest, policy) ? [newest] : [];
-    const releasedBytes = archive.bytes(replaced) + this.hold.heldBytes;
+    if (!this.lacksRoom() || driver.isDiskFull || driver.isDiskHung || this.isWriting) return false;
+    const records = this.named.records();
+    // Older snapshots may share the files of the newest one.
+    const yielding = records.filter((record) => yieldsToFullDisk(record, policy));
+    const older = yielding.filter((record) => record !== records.at(-1));
+    const releasedBytes = archive.bytes(yielding) - archive.bytes(older) + this.hold.heldBytes;
     const neededBytes = SIZE_MARGIN * this.stateBytes('rows') + this.stateBytes('detached');
     const { freeBytes } = log.stats();
     return neededBytes < freeBytes && releasedBytes - neededBytes > freeBytes * LEAST_GAIN;

@@ -46,6 +46,11 @@ export function isUnproven({ parts }: Pick<SnapshotRecord, 'parts'>): boolean {
   return parts.some((part) => part.checkpoint?.isDetached === true && awaitsDigest(part));
 }
 
+/** Whether the older snapshots may go for their room. Another replica or a backup has the data of a linked checkpoint. */
+export function isReliable(record: Pick<SnapshotRecord, 'parts' | 'missing'>): boolean {
+  return isComplete(record) && !isUnproven(record);
+}
+
 export function isVerified(record: Pick<SnapshotRecord, 'parts' | 'missing'>): boolean {
   return isComplete(record) && !record.parts.some(awaitsDigest);
 }

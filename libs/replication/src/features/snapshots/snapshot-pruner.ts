@@ -2,10 +2,11 @@ import type { Clock, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
 import type { PeerParts } from './peer-parts';
-import { isVerified } from './snapshot-gaps';
+import { isReliable } from './snapshot-gaps';
 import {
   expendableSnapshots,
   expiredSnapshots,
+  needsSuccessor,
   type SnapshotRetention,
   snapshotsBeyondShare,
   snapshotsToFree,
@@ -35,6 +36,12 @@ export class SnapshotPruner {
   private nextMeasureMs = 0;
 
   constructor(private readonly options: SnapshotPrunerOptions) {}
+
+  /** Whether the newest snapshot exceeds the share of the disk by itself. */
+  get needsSnapshot(): boolean {
+    const { archive, records } = this.options;
+    return needsSuccessor(records(), (some) => archive.bytes(some), this.spareBytes);
+  }
 
   /** Called periodically, because a checkpoint takes more space as its state changes. */
   tick(): void {
@@ -77,12 +84,16 @@ export class SnapshotPruner {
 
   private beyondShare(): readonly SnapshotRecord[] {
     const { archive, log, records, policy } = this.options;
-    const { freeBytes, marginBytes } = log.stats();
     const expendable = expendableSnapshots(records(), log.space() === 'low' ? policy : KEEPS_REQUESTED);
-    return snapshotsBeyondShare(expendable, (some) => archive.bytes(some), freeBytes - marginBytes);
+    return snapshotsBeyondShare(expendable, (some) => archive.bytes(some), this.spareBytes);
   }
 
-  /** Deletes up to `most` of these snapshots, but not the last one that is verified in all shards. Returns the deleted ones. */
+  private get spareBytes(): number {
+    const { freeBytes, marginBytes } = this.options.log.stats();
+    return freeBytes - marginBytes;
+  }
+
+  /** Deletes up to `most` of these snapshots, but not the last one that is reliable in all shards. Returns the deleted ones. */
   private async delete(
     chosen: readonly SnapshotRecord[],
     reason: string,
@@ -90,8 +101,8 @@ export class SnapshotPruner {
   ): Promise<readonly SnapshotRecord[]> {
     const { archive, log, records, peerParts, isUploading, isVerifying, observer } = this.options;
     if (chosen.length === 0) return [];
-    const last = (await peerParts.withShards(records())).findLast(isVerified);
-    // If each snapshot were deleted during its verification, the last verified one would stay and grow indefinitely.
+    const last = (await peerParts.withShards(records())).findLast(isReliable);
+    // If each snapshot were deleted during its verification, the last reliable one would stay and grow indefinitely.
     const isSuccessor = (record: SnapshotRecord): boolean =>
       isVerifying(record) && record.createdMs > (last?.createdMs ?? 0);
     const mayGo = (record: SnapshotRecord): boolean =>

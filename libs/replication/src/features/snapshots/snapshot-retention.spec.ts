@@ -2,6 +2,7 @@ import type { SnapshotRecord } from './archive';
 import {
   expendableSnapshots,
   expiredSnapshots,
+  needsSuccessor,
   snapshotsBeyondShare,
   type SnapshotRetention,
 } from './snapshot-retention';
@@ -74,5 +75,28 @@ describe('the share of the disk', () => {
       spareBytes,
     );
     expect(beyond.map(({ snapshotId }) => snapshotId).join(' ')).toBe(ids);
+  });
+});
+
+describe('checkpoints on a disk that fills', () => {
+  function history(isDetached: boolean, newest = 'auto-2'): SnapshotRecord[] {
+    const part = { bytes: 1_000, checkpoint: { generation: 0, isDetached } };
+    return [
+      { snapshotId: 'auto-1', parts: [{ ...part, digest: 'verified' }] },
+      { snapshotId: newest, parts: [{ ...part, digest: '' }] },
+    ] as unknown as SnapshotRecord[];
+  }
+
+  it('wait for the verification of a newer one only if the data has no other copy', () => {
+    expect(expendableSnapshots(history(false), { keep: 7 })).toMatchObject([{ snapshotId: 'auto-1' }]);
+    expect(expendableSnapshots(history(true), { keep: 7 })).toEqual([]);
+  });
+
+  it('need a successor once the files that they share exceed the spare room', () => {
+    const freedBytes = ({ length }: readonly SnapshotRecord[]) => (length === 2 ? 100 : 0);
+    expect(needsSuccessor(history(false), freedBytes, 99)).toBe(true);
+    expect(needsSuccessor(history(false), freedBytes, 100)).toBe(false);
+    expect(needsSuccessor(history(true), freedBytes, 99)).toBe(false);
+    expect(needsSuccessor(history(false, 'snap-2'), freedBytes, 99)).toBe(false);
   });
 });

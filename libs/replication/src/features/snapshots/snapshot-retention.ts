@@ -1,5 +1,5 @@
 import type { SnapshotRecord } from './archive';
-import { isComplete, isVerified } from './snapshot-gaps';
+import { isComplete, isReliable, isVerified } from './snapshot-gaps';
 import type { SnapshotKind, SnapshotPrefix } from './snapshot-operations';
 
 export interface SnapshotRetention {
@@ -30,7 +30,7 @@ export function yieldsToFullDisk(record: SnapshotRecord, { keepRequested = 0 }: 
  * Returns the snapshots to delete; `records` are oldest first. Each kind is counted separately: any client can cause a
  * base, which must not displace another kind. With `isDiskFull`, it returns all that may go for their room.
  *
- * Invariant: the last complete snapshot and the last verified one stay, however many others follow them.
+ * Invariant: the last complete snapshot and the last reliable one stay, however many others follow them.
  */
 export function expiredSnapshots(
   records: readonly SnapshotRecord[],
@@ -40,7 +40,7 @@ export function expiredSnapshots(
   const expired = isDiskFull
     ? records.slice(0, -1).filter((one) => yieldsToFullDisk(one, retention))
     : beyondLimits(records, retention);
-  const last = [records.findLast(isComplete), records.findLast(isVerified)];
+  const last = [records.findLast(isComplete), records.findLast(isDiskFull ? isReliable : isVerified)];
   return expired.filter((record) => !last.includes(record));
 }
 
@@ -100,10 +100,29 @@ export function snapshotsBeyondShare(
   freedBytes: FreedBytes,
   spareBytes: number,
 ): readonly SnapshotRecord[] {
-  // Most disks are so large that no links need to be counted.
-  const mostBytes = expendable.flatMap(({ parts }) => parts).reduce((sum, { bytes }) => sum + bytes, 0);
-  if (mostBytes <= spareBytes) return [];
+  if (mostBytesOf(expendable) <= spareBytes) return [];
   const takenBytes = freedBytes(expendable);
   const excessBytes = (takenBytes - spareBytes) / 2;
   return excessBytes > 0 ? snapshotsToFree(expendable, freedBytes, Math.min(excessBytes, takenBytes)) : [];
+}
+
+/**
+ * Whether the files that only a newer snapshot can release take more space than stays free above the margin. The states
+ * have replaced these files since the newest snapshot, which must then be replaced before the disk is full.
+ */
+export function needsSuccessor(
+  records: readonly SnapshotRecord[],
+  freedBytes: FreedBytes,
+  spareBytes: number,
+): boolean {
+  const newest = records.at(-1);
+  const isLinked = newest?.parts.some(({ checkpoint }) => checkpoint && !checkpoint.isDetached) === true;
+  if (!isLinked || kindOf(newest) === 'snap' || mostBytesOf([newest]) <= spareBytes) return false;
+  const automatic = records.filter((record) => kindOf(record) !== 'snap');
+  return freedBytes(automatic) - freedBytes(automatic.slice(0, -1)) > spareBytes;
+}
+
+/** An upper bound. Most disks are so large that no links need to be counted. */
+function mostBytesOf(records: readonly SnapshotRecord[]): number {
+  return records.flatMap(({ parts }) => parts).reduce((sum, { bytes }) => sum + bytes, 0);
 }
