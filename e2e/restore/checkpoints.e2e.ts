@@ -93,16 +93,51 @@ test('a lone node is restored after damage to its state, and its export after da
   );
 });
 
-test('the checkpoint of a corrupt state releases no log, so the previous one still restores all writes', async () => {
+/** Takes a snapshot, and corrupts a value that is newer. Only that snapshot and the log then have all writes. */
+async function nodeWithCorruptState() {
   const dataDir = await scratch.folder();
-  const node = await scratch.start({ dataDir, environment: ENVIRONMENT });
+  const environment = { ...ENVIRONMENT, RAFT_GROUPS: '2', SHARDS: '1' };
+  const node = await scratch.start({ dataDir, environment });
+  await storeSecret(node.url, NS);
   await fill(node.url, NS);
   const id = await snapshotOf({ url: node.url, dataDir });
   const older = filesIn(dataDir, VALUES_OF_STATE);
-  const bodies = await fill(node.url, NS);
+  // No erasure reads the first version of an object.
+  const added = Array.from({ length: 400 }, (_, at) => ({ id: `new-${at}`, body: largeText() }));
+  await Promise.all(added.map((object) => clientOf(node.url).namespace(NS).put(object)));
   const isComplete = (file: string) => !older.includes(file) && statSync(file).size >= 2 ** 21;
   const file = await until('a new value file', () => filesIn(dataDir, VALUES_OF_STATE).find(isComplete));
   await damageFile(file, 'zeroed block', 0.75);
+  return { node, dataDir, id, bodies: Object.fromEntries(added.map(({ id, body }) => [id, body])) };
+}
+
+test('an erasure leaves the last snapshot of a corrupt state as it is', async () => {
+  const { node, dataDir, id, bodies } = await nodeWithCorruptState();
+  await clientOf(node.url).namespace(NS).erase({ prefix: 'secret-' });
+  await until('the damage to be found', () => node.output.includes('state_damaged'), 120_000);
+  await node.stop();
+  await restore(dataDir, id, '--to', 'latest');
+  expect(await dumped(dataDir)).toMatchObject(bodies);
+});
+
+test('a corrupt group is restored after the other groups have trimmed their logs', async () => {
+  const { node, dataDir, id, bodies } = await nodeWithCorruptState();
+  await takeSnapshot(node.url).catch(() => undefined);
+  await until('the damage to be found', () => node.output.includes('state_damaged'), 120_000);
+  await expect(takeSnapshot(node.url)).rejects.toThrow(/503/);
+  const { incomplete_snapshots: later } = await admin<{ incomplete_snapshots: { snapshot_id: string }[] }>(
+    node.url,
+    'GET',
+    'snapshots',
+  );
+  await admin(node.url, 'POST', `trim-wal?snapshot_id=${later.at(-1)!.snapshot_id}`);
+  await node.stop();
+  await restore(dataDir, id, '--to', 'latest');
+  expect(await dumped(dataDir)).toMatchObject(bodies);
+});
+
+test('the checkpoint of a corrupt state releases no log, so the previous one still restores all writes', async () => {
+  const { node, dataDir, id, bodies } = await nodeWithCorruptState();
   // The scrubber may find the damage first. The snapshot is then refused.
   const trimmed = takeSnapshot(node.url).then(({ snapshot_id }) =>
     admin(node.url, 'POST', `trim-wal?snapshot_id=${snapshot_id}`),
@@ -110,7 +145,7 @@ test('the checkpoint of a corrupt state releases no log, so the previous one sti
   await expect(trimmed).rejects.toThrow(/409|503/);
   await node.stop();
   await restore(dataDir, id, '--to', 'latest');
-  expect(await dumped(dataDir)).toEqual(bodies);
+  expect(await dumped(dataDir)).toMatchObject(bodies);
 });
 
 test('an erasure reaches a checkpoint that a change of SHARDS has moved', async () => {

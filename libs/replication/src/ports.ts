@@ -192,8 +192,8 @@ export interface StateStores {
   open(group: GroupId): Promise<StateStore>;
   /** Reads a closed state. Unlike {@link open}, this never deletes a file. A missing state has no rows. */
   inspect?<Result>(group: GroupId, read: (state: StateReader) => Result): Promise<Result>;
-  /** Checks the open states against their checksums, and yields after about `stepBytes`. See {@link onCorruption}. */
-  verify?(stepBytes: number): Generator<void, void, void>;
+  /** Checks the open states, or that of one group, and yields after about `stepBytes`. See {@link onCorruption}. */
+  verify?(stepBytes: number, only?: GroupId): Generator<void, void, void>;
   /** Groups whose state throws `StateDiskFull` until it is closed and opened again, even if the disk has room. */
   stuckGroups?(): readonly GroupId[];
   /** Without it, a row takes the bytes of its key and its value. */

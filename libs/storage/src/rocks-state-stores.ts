@@ -120,8 +120,9 @@ export class RocksStateStores implements StateStores {
     }
   }
 
-  *verify(stepBytes: number): Generator<void, void, void> {
-    for (const [store] of this.openStores()) {
+  *verify(stepBytes: number, only?: GroupId): Generator<void, void, void> {
+    for (const [store, group] of this.openStores()) {
+      if (only !== undefined && group !== only) continue;
       try {
         yield* store.rocks.verify(stepBytes);
         const values = store.verify(stepBytes);

@@ -7,6 +7,11 @@ import { sha256 } from './sha256';
 
 const LARGE_VALUE_BYTES = 2_048;
 
+export interface LocatedPart extends SnapshotPart {
+  /** Set if the part comes from another snapshot than the record that lists it. */
+  readonly snapshotId?: string;
+}
+
 export interface CheckedParts {
   readonly rows: number;
   /** Total size of the rows, uncompressed; roughly the size of the restored state. */
@@ -49,13 +54,14 @@ export async function checkParts(
 /** Reads and verifies one part, and returns it with its digest. An unpublished part has a temporary name. */
 export async function readWholePart(
   dataDir: string,
-  record: SnapshotRecord,
+  listing: SnapshotRecord,
   part: SnapshotPart,
   onPiece: (bytes: Uint8Array, positionBytes: number) => void | Promise<void>,
   isUnpublished = false,
 ): Promise<SnapshotPart> {
   const { partName, partPath, readPart } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
+  const record = { ...listing, snapshotId: snapshotIdOf(listing, part) };
   const file = isUnpublished ? `${foldersIn(dataDir).snapshots}/${partName(record.snapshotId, part.group, part.revision)}.tmp` : partPath(dataDir, record.snapshotId, part);
   if (part.isOutvoted) {
     throw new CommandFailure(
@@ -80,6 +86,10 @@ export async function readWholePart(
   if (!isExpected)
     throw new CommandFailure(`${file} does not match the snapshot manifest. Use another snapshot.`);
   return part;
+}
+
+export function snapshotIdOf(listing: SnapshotRecord, part: LocatedPart): string {
+  return part.snapshotId ?? listing.snapshotId;
 }
 
 /** Finds a published part in the shards of a data folder. */

@@ -18,7 +18,7 @@ import type {
   RollTarget,
   SnapshotPart,
 } from '#replication';
-import { readWholePart } from '../data/check-parts';
+import { readWholePart, snapshotIdOf } from '../data/check-parts';
 import { openNodeLog } from '../data/stored-groups';
 import { sha256 } from '../data/sha256';
 import { CommandFailure } from '../terminal';
@@ -134,7 +134,7 @@ async function loadPart(
   const store = await states.stores.open(part.group);
   states.opened.set(part.group, store);
   if (sharesValues && part.checkpoint)
-    return loadCheckpoint(states, part.group, partPath(dataDir, record.snapshotId, part));
+    return loadCheckpoint(states, part.group, partPath(dataDir, snapshotIdOf(record, part), part));
   await readWholePart(
     dataDir,
     record,

@@ -3,9 +3,10 @@ import { commandTime } from '#codec';
 import { EntryKind, type GroupId } from '#contracts';
 import type { LogGroupState, NodeIdentity, RollTarget, SnapshotPart, SnapshotRecord } from '#replication';
 import type { LogReader } from '#wal';
-import { type CheckedParts, checkParts } from '../data/check-parts';
-import { exists, foldersIn } from '../data/data-folder';
+import { type CheckedParts, checkParts, snapshotIdOf } from '../data/check-parts';
+import { exists, foldersIn, snapshotsIn } from '../data/data-folder';
 import { CommandFailure } from '../terminal';
+import { continuesFrom, withLaterParts } from './later-parts';
 import { groupOfPosition } from './position-group';
 import { UNKNOWN_CLUSTER } from './state-snapshot';
 import { openNodeLog } from '../data/stored-groups';
@@ -57,11 +58,15 @@ export async function planRestore(
   onBytes: (bytes: number) => void,
 ): Promise<RestorePlan> {
   const { dataDir, isOwnState, ignoreDamagedLog } = request;
-  const checked = await checkParts(dataDir, request.record, onBytes, isOwnState);
-  const { record, rows } = checked;
   const identity = await identityIn(dataDir);
   const { reader, damage } = await readLog(request);
   try {
+    const mayStartLater = reader !== undefined && request.target.kind === 'latest' && !isOwnState;
+    const start = mayStartLater
+      ? await withLaterParts(request.record, await snapshotsIn(dataDir), reader)
+      : request.record;
+    const checked = await checkParts(dataDir, start, onBytes, isOwnState);
+    const { record, rows } = checked;
     const log = reader?.groups ?? new Map<GroupId, LogGroupState>();
     const clusterId = identity?.clusterId ?? UNKNOWN_CLUSTER;
     const isOfThisLog =
@@ -133,15 +138,6 @@ async function readLog({ dataDir, target, ignoreDamagedLog, isOwnState }: Restor
   }
 }
 
-function continuesFrom({ group, index, term, revision }: SnapshotPart, reader: LogReader): boolean {
-  if (revision !== undefined) return false;
-  const log = reader.groups.get(group);
-  if (log === undefined || log.floorIndex > index || log.lastIndex < index) return false;
-  if (log.floorIndex === index) return log.floorTerm === term;
-  for (const entry of reader.entries(group, index)) return entry.term === term;
-  return false;
-}
-
 /** Fails if the log cannot lead from the snapshot to the target, as far as this is known without applying it. */
 function expectReach(reach: {
   readonly record: SnapshotRecord;
@@ -210,7 +206,7 @@ async function planSpace(
   if (bavail * bsize >= tableBytes + largeBytes * VALUE_SHARE) return 'copy';
   const sharedBytes = record.parts
     .filter(({ checkpoint }) => checkpoint)
-    .flatMap((part) => new RocksCheckpoints().files(partPath(dataDir, record.snapshotId, part)))
+    .flatMap((part) => new RocksCheckpoints().files(partPath(dataDir, snapshotIdOf(record, part), part)))
     .reduce((sum, { bytes, isValueFile }) => sum + (isValueFile ? bytes : 0), 0);
   const needed = tableBytes + Math.max(0, largeBytes - sharedBytes) * VALUE_SHARE;
   if (bavail * bsize >= needed) return 'share';

@@ -1,9 +1,10 @@
-import { META_GROUP, type GivenUp, type GroupId } from '#contracts';
+import { META_GROUP, type GivenUp, type GroupId, StateError } from '#contracts';
 import type { DiskAccount, Reservation } from '../../disk/disk-account';
 import { missingBytesOf } from '../../disk/no-room';
+import type { DamagedGroups } from '../../group/damaged-groups';
 import type { Driver } from '../../group/driver';
 import { StateCorruption } from '../../group/state-corruption';
-import type { Clock } from '../../ports';
+import type { Clock, StateStores } from '../../ports';
 import type { SnapshotPart, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
 import {
@@ -18,6 +19,8 @@ import {
 export interface SnapshotRewriterOptions extends Omit<PartRewriteOptions, 'pause'> {
   readonly clusterId: string;
   readonly driver: Pick<Driver, 'get'>;
+  readonly stores: Pick<StateStores, 'verify'>;
+  readonly damaged: Pick<DamagedGroups, 'has'>;
   readonly disk: Pick<DiskAccount, 'reserve'>;
   readonly clock: Clock;
   readonly observer: Pick<SnapshotObserver, 'changed'>;
@@ -38,6 +41,7 @@ interface Need {
 /** A rewrite that has run out of room needs this multiple of the bytes that it had written. */
 const GROWTH_AFTER_OVERRUN = 1.25;
 const UPLOAD_CHECK_MS = 200;
+const VERIFY_STEP_BYTES = 1_048_576;
 
 /**
  * Rewrites the parts of named snapshots without data that must leave this node, one at a time. A snapshot keeps its id and
@@ -53,6 +57,8 @@ export class SnapshotRewriter {
   /** Counts the events after which value files may have bytes that no folder uses. The start of the process is one. */
   private drops = 1;
   private wipedDrops = 0;
+  /** The groups whose states the current removal has verified. */
+  private readonly verified = new Set<GroupId>();
 
   constructor(private readonly options: SnapshotRewriterOptions) {}
 
@@ -109,6 +115,7 @@ export class SnapshotRewriter {
     await scratch.destroy(SCRATCH);
     await archive.retain(() => true);
     this.drops++;
+    this.verified.clear();
     for (const record of archive.records()) {
       const isOwn = record.clusterId === clusterId;
       for (const part of dataParts(record)) {
@@ -162,6 +169,8 @@ export class SnapshotRewriter {
     const { isUploading, observer } = this.options;
     const rewrite = new PartRewrite(snapshotId, part, { ...this.options, pause: () => this.pause() });
     if (!(await rewrite.find(removals))) return;
+    if (part.revision === undefined && rewrite.namespaces.length > 0)
+      await this.expectIntactState(part.group);
     while (isUploading(snapshotId, part.group)) await this.pause(UPLOAD_CHECK_MS);
     const need = this.unmet?.part === part ? this.unmet : { snapshotId, part, bytes: rewrite.roomBytes };
     this.unmet = need;
@@ -176,6 +185,22 @@ export class SnapshotRewriter {
     if (!hasChanged) return;
     const what = `rewrote the snapshot ${snapshotId} without erased data; it can't be rolled forward`;
     observer.changed(what, { snapshotId, group: part.group, namespaces: rewrite.namespaces });
+  }
+
+  /**
+   * The log doesn't continue a rewritten part, so the writes after it then depend on the state. If no other replica has
+   * them, that state must be intact.
+   */
+  private async expectIntactState(group: GroupId): Promise<void> {
+    const { driver, stores, damaged } = this.options;
+    if ((driver.get(group)?.configuration.voters.length ?? 0) > 1) return;
+    if (!this.verified.has(group)) {
+      const steps = stores.verify?.(VERIFY_STEP_BYTES, group);
+      while (!damaged.has(group) && steps?.next().done === false) await this.pause();
+      this.verified.add(group);
+    }
+    if (damaged.has(group))
+      throw new StateError('not_ready', `Group ${group} is corrupt, so its snapshots must stay as they are.`);
   }
 
   private noteLoss({ snapshotId, createdMs }: SnapshotRecord, group: GroupId): void {
