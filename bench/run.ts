@@ -137,7 +137,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   },
   storage: {
     about: 'a shortened month of overwrites and erasures on volumes of 10 GiB; needs root',
-    seconds: 20,
+    seconds: 60,
     run: storageBench,
   },
   streams: {
@@ -179,7 +179,7 @@ Options of storage:
   --rows A,B        only these of three (nodes, with 3 GB), one (with 2 GB)
   --divisor N       divides the sizes of the data and the volumes (default 1)
   --days N          number of days (default 30)
-  --seconds N       least length of a day (default 20)
+  --seconds N       least length of a day (default 60)
 
 Options of stalls:
   --rows A,B        only these of tags, objects, large, json, operands, streams, calls

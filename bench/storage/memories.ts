@@ -12,7 +12,7 @@ const TEXT = randomBytes(48 * 2 ** 20).toString('base64');
 const ERASED = -1;
 const RETRY_MS = 500;
 const WRITE_DEADLINE_MS = 60_000;
-const ERASURE_DEADLINE_MS = 900_000;
+const ERASURE_DEADLINE_MS = 3_600_000;
 
 const userOf = (object: number): number => Math.floor(object / OBJECTS_PER_USER);
 const namespaceOf = (object: number): string => `tenant-${userOf(object) % NAMESPACES}`;
@@ -25,6 +25,8 @@ export class Memories {
   retries = 0;
   /** For each object, the offset of its body in the text. */
   private readonly offsets: Int32Array;
+  /** The paths of the erasures that had no receipt when they were last read. */
+  private readonly erasures = new Set<string>();
 
   constructor(
     private readonly url: string,
@@ -50,18 +52,31 @@ export class Memories {
     await Promise.all(Array.from({ length: WRITERS }, writer));
   }
 
-  /** Resolves once the erasure has its receipt. No write that begins after this call includes the user. */
+  /** Starts an erasure. No write that begins after this call includes the user. */
   async erase(user: number): Promise<void> {
     const first = user * OBJECTS_PER_USER;
     this.offsets.fill(ERASED, first, first + OBJECTS_PER_USER);
     const path = `/v1/${namespaceOf(first)}`;
     const started = await this.send(`${path}/erase`, JSON.stringify({ tags: { user: `u${user}` } }));
     const { id } = JSON.parse(started) as { id: string };
-    const isDone = async (): Promise<boolean> => {
+    this.erasures.add(`${path}/erasures/${id}`);
+  }
+
+  /** Resolves with the number of erasures that have no receipt yet. */
+  async countErasing(): Promise<number> {
+    for (const path of this.erasures) {
+      const { state } = JSON.parse(await this.send(path)) as { state: string };
+      if (state === 'done') this.erasures.delete(path);
+    }
+    return this.erasures.size;
+  }
+
+  async awaitReceipts(): Promise<void> {
+    const areDone = async (): Promise<boolean> => {
       await delay(RETRY_MS);
-      return (JSON.parse(await this.send(`${path}/erasures/${id}`)) as { state: string }).state === 'done';
+      return (await this.countErasing()) === 0;
     };
-    await until(`the receipt for user ${user}`, isDone, ERASURE_DEADLINE_MS);
+    await until('the receipts of all erasures', areDone, ERASURE_DEADLINE_MS);
   }
 
   /** Throws unless the lines of a dump are exactly the acknowledged objects. Resolves with their number. */

@@ -12,7 +12,7 @@ export interface MonthOptions {
   readonly dataDirs: readonly string[];
   readonly memories: Memories;
   readonly days: number;
-  /** The least length of a day. It also lasts until its erasure has a receipt. */
+  /** The least length of a day. Rounds of erasures can take several such days. */
   readonly seconds: number;
   readonly print: (line: string) => void;
 }
@@ -34,7 +34,7 @@ export class Month {
 
   async run(): Promise<void> {
     const { cluster, memories, days, seconds, print } = this.options;
-    print(row('node-1, MiB', [...USES, 'kept', 'seconds']));
+    print(row('node-1, MiB', [...USES, 'kept', 'erasing', 'seconds']));
     await this.takeDailySnapshot();
     await this.step('fill', () => memories.write(1));
     for (let day = 1; day <= days; day++) {
@@ -48,6 +48,7 @@ export class Month {
         ]),
       );
     }
+    await this.step('receipts', () => memories.awaitReceipts());
     for (const usage of this.usages)
       await until(`a snapshot on ${usage.name}`, () => usage.snapshotIds.length > 0);
   }
@@ -74,7 +75,8 @@ export class Month {
     await this.takeDailySnapshot();
     const seconds = ((performance.now() - startMs) / 1_000).toFixed(1);
     const { current, snapshotIds } = this.usages[0]!;
-    this.options.print(row(name, [...USES.map((use) => current[use]), snapshotIds.length, seconds]));
+    const erasing = await this.options.memories.countErasing();
+    this.options.print(row(name, [...USES.map((use) => current[use]), snapshotIds.length, erasing, seconds]));
     for (const usage of this.usages) usage.check();
   }
 

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Program } from '../../tools/launcher/program';
 import { residentMib } from '../../tools/launcher/usage';
 
-const SAMPLE_MS = 500;
+const SAMPLE_MS = 1_000;
 const MIB = 2 ** 20;
 
 /** All in MiB. Files that a snapshot shares with the state count for the state. */

@@ -65,7 +65,6 @@ async function runRow(nodes: number, objects: number, settings: StorageSettings)
     print(`\n${(objects * BODY_BYTES) / 1e6} MB on ${nodes} x ${(volumeBytes / MIB).toFixed()} MiB`);
     const cluster = await agentstateNodes(folder, environmentOf(settings), nodes);
     const memories = new Memories(urlsOf(cluster)[0]!, objects);
-    // A round of erasures takes several seconds at any size.
     const month = new Month({ cluster, dataDirs, memories, ...settings });
     const snapshotId = await runToSnapshot(month, cluster, print);
     // A restore keeps the old data, so it gets a larger disk.

@@ -85,10 +85,10 @@ export const CHECKS = [
   { name: 'python/tests', set: 'gate', seconds: 130, command: `${PYTHON_SDK} package ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
   { name: 'sim', set: 'gate', seconds: 50, command: `${SIMULATOR} --distant --seeds 2` },
   { name: 'full-disks', set: 'gate', seconds: 30, command: `${SIMULATOR} --full-disks --seeds 6` },
-  { name: 'storage/three', set: 'all', seconds: 700, command: `${SMALL_MONTH} --rows three` },
+  { name: 'storage/three', set: 'gate', seconds: 200, command: `${SMALL_MONTH} --rows three` },
 
   // Repetitions under other conditions.
-  { name: 'storage/one', set: 'all', seconds: 400, command: `${SMALL_MONTH} --rows one` },
+  { name: 'storage/one', set: 'all', seconds: 200, command: `${SMALL_MONTH} --rows one` },
   { name: 'containers', set: 'full', seconds: 370, command: 'timeout --kill-after=2m 20m bash deploy/test/compose.sh', needs: ['curl', 'git', 'openssl'] },
   { name: 'langgraph/matrix', set: 'full', seconds: 600, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'FULL_MATRIX=1').command} -t 'langgraph tests'`, isSuite: true, needs: ['postgres', 'python'] },
   { name: 'langgraph/page', set: 'all', seconds: 60, ...tests('tools/adapters/langgraph-page.e2e.ts'), needs: ['chromium', 'python'] },
