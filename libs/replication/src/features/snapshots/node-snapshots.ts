@@ -39,7 +39,7 @@ export interface NodeSnapshotsOptions {
   readonly identity: NodeIdentity;
   readonly region: string;
   readonly archive: SnapshotArchive;
-  readonly stores: StateStores;
+  readonly stores: Pick<StateStores, 'verify'>;
   readonly scratch: StateStores;
   readonly policy: SnapshotPolicy;
   readonly driver: Driver;
