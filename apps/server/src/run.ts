@@ -6,6 +6,7 @@ import { StateCorruption } from '#replication';
 import { type RunningServer, serve } from './bootstrap';
 import { StartError, readConfig } from './config';
 import { endAtOnce } from './process/end-at-once';
+import { limitHeapGrowth } from './process/heap-growth';
 import { defaultShards, shardStartIn } from './shards/shard-settings';
 
 /** Time limit for a clean shutdown, below the 10 s after which supervisors usually kill a process. */
@@ -48,6 +49,7 @@ export async function run(
     const server = await serve({ ...environment, SHARDS: shards });
     // bin/load-program.cjs stores the code that the start has compiled.
     channel('agentstate:serving').publish({});
+    limitHeapGrowth(server.config.memoryLimitBytes);
     setTimeout(dropStartGarbage, START_GARBAGE_DELAY_MS).unref();
     leave = () => {
       server.logger.info('received SIGUSR2; transferring leadership and reporting not ready');
