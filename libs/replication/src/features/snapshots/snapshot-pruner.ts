@@ -37,7 +37,7 @@ export class SnapshotPruner {
 
   constructor(private readonly options: SnapshotPrunerOptions) {}
 
-  /** Whether the newest snapshot exceeds the share of the disk by itself. */
+  /** Whether the newest snapshot alone exceeds the share of the disk. */
   get needsSnapshot(): boolean {
     const { archive, records } = this.options;
     return needsSuccessor(records(), (some) => archive.bytes(some), this.spareBytes);
