@@ -9,7 +9,7 @@ import { type Advertise, agreedLeader, type ThreeNodes } from './three-nodes';
 /** The group that holds the namespace of the workload. */
 const GROUP = 1;
 /** A node with an empty disk may have to copy gigabytes first. */
-const START_DEADLINE_MS = 1_800_000;
+const START_DEADLINE_MS = 900_000;
 
 interface ClusterView {
   readonly groups: readonly { readonly group_id: number; readonly leader: string | null }[];
