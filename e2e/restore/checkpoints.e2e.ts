@@ -98,8 +98,8 @@ async function nodeWithCorruptState() {
   const dataDir = await scratch.folder();
   const environment = { ...ENVIRONMENT, RAFT_GROUPS: '2', SHARDS: '1' };
   const node = await scratch.start({ dataDir, environment });
-  await storeSecret(node.url, NS);
-  await fill(node.url, NS);
+  await clientOf(node.url).namespace(NS).put({ id: 'secret-1', body: 'secret' });
+  const bodies = await fill(node.url, NS);
   const id = await snapshotOf({ url: node.url, dataDir });
   const older = filesIn(dataDir, VALUES_OF_STATE);
   // No erasure reads the first version of an object.
@@ -108,7 +108,8 @@ async function nodeWithCorruptState() {
   const isComplete = (file: string) => !older.includes(file) && statSync(file).size >= 2 ** 21;
   const file = await until('a new value file', () => filesIn(dataDir, VALUES_OF_STATE).find(isComplete));
   await damageFile(file, 'zeroed block', 0.75);
-  return { node, dataDir, id, bodies: Object.fromEntries(added.map(({ id, body }) => [id, body])) };
+  for (const object of added) bodies[object.id] = object.body;
+  return { node, dataDir, id, bodies };
 }
 
 test('an erasure leaves the last snapshot of a corrupt state as it is', async () => {
@@ -117,7 +118,7 @@ test('an erasure leaves the last snapshot of a corrupt state as it is', async ()
   await until('the damage to be found', () => node.output.includes('state_damaged'), 120_000);
   await node.stop();
   await restore(dataDir, id, '--to', 'latest');
-  expect(await dumped(dataDir)).toMatchObject(bodies);
+  expect(await dumped(dataDir)).toEqual(bodies);
 });
 
 test('a corrupt group is restored after the other groups have trimmed their logs', async () => {
@@ -133,7 +134,7 @@ test('a corrupt group is restored after the other groups have trimmed their logs
   await admin(node.url, 'POST', `trim-wal?snapshot_id=${later.at(-1)!.snapshot_id}`);
   await node.stop();
   await restore(dataDir, id, '--to', 'latest');
-  expect(await dumped(dataDir)).toMatchObject(bodies);
+  expect(await dumped(dataDir)).toEqual({ ...bodies, 'secret-1': 'secret' });
 });
 
 test('the checkpoint of a corrupt state releases no log, so the previous one still restores all writes', async () => {
@@ -145,7 +146,7 @@ test('the checkpoint of a corrupt state releases no log, so the previous one sti
   await expect(trimmed).rejects.toThrow(/409|503/);
   await node.stop();
   await restore(dataDir, id, '--to', 'latest');
-  expect(await dumped(dataDir)).toMatchObject(bodies);
+  expect(await dumped(dataDir)).toEqual({ ...bodies, 'secret-1': 'secret' });
 });
 
 test('an erasure reaches a checkpoint that a change of SHARDS has moved', async () => {
