@@ -40,7 +40,17 @@ import { SessionPositions } from './session.js';
 import { SharedRequests } from './sharing/shared-requests.js';
 import { AppendWindow } from './streams/append-window.js';
 import type { Stream, StreamOptions } from './streams/stream.js';
-import type { Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline } from './time.js';
+import type {
+  Difference,
+  DiffOptions,
+  Fork,
+  ForkOptions,
+  Merge,
+  MergeOptions,
+  Rewind,
+  RewindOptions,
+  Timeline,
+} from './time.js';
 import { deriveToken, ParentToken, type TokenLimits } from './tokens.js';
 import { transportFor } from './transport/carriers/selection.js';
 import { type Answer, Sender } from './transport/sender.js';
@@ -267,6 +277,11 @@ export class Client {
   /** Applies the changes of the fork `from` to its origin `ns`: see {@link Namespace.merge}. */
   merge(ns: string, from: string, options?: MergeOptions): Promise<Merge> {
     return this.namespace(ns).merge(from, options);
+  }
+
+  /** Returns the objects of a namespace to a moment of its history: see {@link Namespace.rewind}. */
+  rewind(ns: string, options: RewindOptions): Promise<Rewind> {
+    return this.namespace(ns).rewind(options);
   }
 
   /** Applies up to 128 operations atomically, at one commit position. */

@@ -132,6 +132,8 @@ export type {
   Merge,
   MergeOptions,
   Moment,
+  Rewind,
+  RewindOptions,
   TimedPosition,
   Timeline,
 } from './time.js';

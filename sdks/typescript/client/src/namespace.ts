@@ -53,6 +53,8 @@ import {
   type Merge,
   type MergeOptions,
   momentParameter,
+  type Rewind,
+  type RewindOptions,
   type Timeline,
 } from './time.js';
 import type { JsonAnswer, Sender } from './transport/sender.js';
@@ -83,7 +85,7 @@ const ERASURE_POLL_MS = 500;
 /** The most ids that the server accepts in one request. */
 const IDS_PER_REQUEST = 1_000;
 
-/** Additional time for the response to a fork or merge, which may wait for others and copy much data. */
+/** Additional time for the response to a fork, merge or rewind, which may wait for others and copy much data. */
 const COPY_MS = 300_000;
 
 /** The parts of a client that all its namespaces use. */
@@ -375,6 +377,20 @@ export class Namespace<Body = unknown> {
     return objectOf<Merge>(
       (await this.send('POST', '/merge', body, headers, { ...options, waitMs: COPY_MS })).json,
     );
+  }
+
+  /**
+   * Returns the objects to a moment of the history by new commits, and stops the unfinished runs. Streams and the ids below
+   * `runs/` don't return. Throws `CompactedError` if the history no longer has that moment.
+   */
+  async rewind(options: RewindOptions): Promise<Rewind> {
+    const body = { at_seq: options.atSeq, at: options.at };
+    const headers = writeHeaders(options);
+    const { json } = await this.inOrder({ prefix: '' }, options, async (turn) => {
+      if (turn) await turn();
+      return this.send('POST', '/rewind', body, headers, { ...options, waitMs: COPY_MS });
+    });
+    return objectOf<Rewind>(json);
   }
 
   /** Applies up to 128 operations atomically, at one commit position. */

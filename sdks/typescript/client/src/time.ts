@@ -97,6 +97,33 @@ export interface Merge {
   readonly streams?: number;
 }
 
+/** Options of `rewind`. Set either `atSeq` or `at`. */
+export type RewindOptions = ForkOptions;
+
+/** A completed rewind. */
+export interface Rewind {
+  /** The commit position to which the objects have returned. */
+  readonly at_seq: number;
+  /** A rewind to this commit position undoes this one. */
+  readonly undo_seq: number;
+  /** The commit position of its last change. */
+  readonly commit_seq: number;
+  /** The number of objects that exist again. */
+  readonly added: number;
+  /** The number of replaced objects. */
+  readonly changed: number;
+  /** The number of deleted objects. */
+  readonly removed: number;
+  /** The number of objects that have not returned, because their time to live has ended. */
+  readonly expired: number;
+  /** The number of unfinished runs that it has stopped. */
+  readonly stopped_runs: number;
+  /** The ids of up to 1,000 streams that have changed since that moment. They stay as they are. */
+  readonly streams: readonly string[];
+  /** Whether `streams` omits some. */
+  readonly more_streams: boolean;
+}
+
 /** Returns the query parameter of a moment: `name` for a time, `name_seq` for a position. */
 export function momentParameter(name: string, moment: Moment | undefined): Record<string, string> {
   if (moment === undefined) return {};
