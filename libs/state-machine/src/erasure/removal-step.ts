@@ -8,6 +8,7 @@ import {
   type ErasureStepCommand,
   type OperationResult,
   RUN_IDS,
+  type Tags,
 } from '#contracts';
 import { dropLease } from '../leases/apply-lease';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
@@ -39,6 +40,8 @@ import { eraseStream } from '../streams/stored-streams';
 import { matchesWholeThreads } from '../runs/filters';
 import { hasRunRules, readRules, Rules } from '../rows/rules-row';
 import { resultsOf } from '../runs/stored-run';
+import { Descendants } from './descendants';
+import { Marks } from './marks';
 import { ownedStream, removeOwnedStream } from './owned-streams';
 import { comparesOnlyIds, type Selector, selectorOf, selects } from './selector';
 
@@ -67,15 +70,34 @@ const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
  */
 export class RemovalStep {
   private spentBytes = 0;
+  /** A version matches if any of these selects it. */
+  private readonly selectors: readonly Selector[];
+  private readonly marks: Marks;
+  /** Absent under the rules of 0.3, which erase only the runs of children. */
+  private readonly descendants: Descendants | undefined;
 
   constructor(
     private readonly state: BatchState,
     private readonly ns: OpenNamespace,
     private readonly erasure: Erasure,
     private readonly step: ErasureStepCommand & { readonly tsMs: number },
-    /** A version matches if any of these selects it. */
-    private readonly selectors: readonly Selector[] = [selectorOf(erasure.filter ?? {})],
-  ) {}
+    /** Replaces the filter of the erasure in a snapshot. No log repeats that work, so the newest rules apply. */
+    snapshotSelectors?: readonly Selector[],
+  ) {
+    this.selectors = snapshotSelectors ?? [selectorOf(erasure.filter ?? {})];
+    this.marks = new Marks(state, ns.number);
+    if (!snapshotSelectors && readRules(state.rows) < Rules.budget) return;
+    this.descendants = new Descendants(
+      {
+        erasureId: erasure.id,
+        marks: this.marks,
+        digest: state.digest,
+        spend: (bytes) => this.spend(bytes),
+        repeat: () => this.marks.raise(this.repetition, 1),
+      },
+      this.selectors,
+    );
+  }
 
   /** Updates the erasure, and returns the deletions for watchers. */
   run(): readonly ChangeBatch[] {
@@ -124,8 +146,12 @@ export class RemovalStep {
     const events: ChangeEvent[] = [];
     for (const [[key, value]] of this.scan(Table.heads)) {
       const [id, head] = [key.subarray(PREFIX_BYTES), new HeadRow(value)];
-      const isSelected = this.selectors.some(({ objects }) => selects(objects, id, head.labels));
-      if (!isSelected && !this.belongsToErasedRun(id, head.labels, head.createdSeq)) continue;
+      const live = { id, labels: head.labels, createdSeq: head.createdSeq };
+      const mayMatch =
+        this.selectors.some(({ objects }) => selects(objects, id, head.labels)) ||
+        this.belongsToErasedRun(id, head.labels, head.createdSeq) ||
+        this.descendants?.includes(live, () => readVersion(state.rows, ns.number, head).json);
+      if (!mayMatch) continue;
       this.spend(head.jsonBytes);
       if (!this.matches(readVersion(state.rows, ns.number, head))) continue;
       events.push(
@@ -133,7 +159,8 @@ export class RemovalStep {
       );
       // With a short retention, compaction can remove the versions before the next phase finds them.
       this.forgetId(id, seq);
-      this.removeStreamOf({ id, labels: head.labels });
+      this.removeStreamOf(live);
+      this.descendants?.follow(live, { wasLive: true });
     }
     if (events.length === 0) return [];
     erasure.deletedMs = commit.tsMs;
@@ -157,7 +184,10 @@ export class RemovalStep {
         erasure.passed = place;
       }
       older.push(version);
-      if (place > (erasure.matched ?? '') && !this.matches(version.change)) continue;
+      if (place > (erasure.matched ?? '')) {
+        if (!this.matches(version.change)) continue;
+        this.followIfGone(version.change);
+      }
       erasure.passed = undefined;
       if (passedEarlier !== undefined) {
         erasure.from = passedEarlier;
@@ -171,6 +201,12 @@ export class RemovalStep {
           : this.liveVersion(version.change.id),
       );
     }
+  }
+
+  /** A run keeps its children if only its earlier versions match. */
+  private followIfGone(change: ChangeRow): void {
+    if (!this.descendants || !RUNS.matchesId(change.id)) return;
+    if (this.headOf(change.id)?.createdSeq !== change.createdSeq) this.descendants.follow(change);
   }
 
   /** Erases the oldest versions of an object. `following` is the version behind them. */
@@ -193,7 +229,7 @@ export class RemovalStep {
         this.reduceCommit((erased[at + 1] ?? following)?.seq ?? 0, { changes: 0, bytes: change.jsonBytes });
       } else {
         erasure.objects += 1;
-        this.mark(`${seq}`, seq);
+        this.marks.raise(`${seq}`, seq);
       }
     }
     if (following && !isDeleted) state.rows.put(following.key, withoutEnded(following.change));
@@ -211,15 +247,15 @@ export class RemovalStep {
       ({ runs, filter }) => selects(runs, owner.id, owner.labels) || matchesWholeThreads(filter),
     );
     if (!isOfThread || parent !== undefined) this.eraseLater(resultsOf(events.slice(RUN_IDS.events.length)));
-    if (children !== undefined) this.eraseLater(`children of ${decodeUtf8(owner.id)}`);
+    if (children !== undefined && !this.descendants) this.eraseLater(`children of ${decodeUtf8(owner.id)}`);
   }
 
   private eraseLater(mark: string): void {
     // Marks stay until the next round. A later erasure must spare a new run with the same id.
     const through = readRules(this.state.rows) >= Rules.budget ? this.erasure.id : ANY_POSITION;
-    if (this.markOf(mark) >= through) return;
-    this.mark(mark, through);
-    this.mark(this.repetition, 1);
+    if (this.marks.get(mark) >= through) return;
+    this.marks.raise(mark, through);
+    this.marks.raise(this.repetition, 1);
   }
 
   /** The name of the mark that requests another pass. */
@@ -229,8 +265,8 @@ export class RemovalStep {
 
   /** The results and children of a run are erased with it. Their ids can sort before its id, so they need another pass. */
   private repeatForResults(): void {
-    if (this.markOf(this.repetition) === 0) return;
-    this.state.rows.delete(this.markKey(this.repetition));
+    if (this.marks.get(this.repetition) === 0) return;
+    this.marks.delete(this.repetition);
     this.erasure.phase = 'objects';
   }
 
@@ -238,8 +274,8 @@ export class RemovalStep {
     if (this.selectors.some(({ runs }) => selects(runs, id, labels))) return true;
     const covers = (through: number): boolean => through === ANY_POSITION || through >= createdSeq;
     const parent = RUNS.matchesId(id) ? readLabels(labels).tags['parent'] : undefined;
-    if (parent !== undefined) return covers(this.markOf(`children of ${RUN_IDS.run}${parent}`));
-    return RESULTS.matchesId(id) && covers(this.markOf(resultsOf(decodeUtf8(id).split('/')[2] ?? '')));
+    if (parent !== undefined) return covers(this.marks.get(`children of ${RUN_IDS.run}${parent}`));
+    return RESULTS.matchesId(id) && covers(this.marks.get(resultsOf(decodeUtf8(id).split('/')[2] ?? '')));
   }
 
   /** The data of a deleted stream stays until expire commands remove it, and a snapshot runs none. */
@@ -265,7 +301,7 @@ export class RemovalStep {
 
   /** A claim's lease has the id of its object as its key. */
   private forgetId(id: Uint8Array, through: number): void {
-    this.mark(JSON.stringify(decodeUtf8(id)), through);
+    this.marks.raise(JSON.stringify(decodeUtf8(id)), through);
     if (!this.headOf(id)) dropLease(this.state, this.ns.number, id);
   }
 
@@ -280,7 +316,7 @@ export class RemovalStep {
       eraseRecord(this.state, this.ns, [key, value], replacement);
     const kept = this.withoutErased(outcome);
     if (kept !== outcome) return erase(outcome.kind === 'rejected' ? digestsKeys && kept : kept);
-    if (digestsKeys ? !isDigest(key) : outcome.kind === 'done' && this.markOf(`${outcome.commitSeq}`) > 0)
+    if (digestsKeys ? !isDigest(key) : outcome.kind === 'done' && this.marks.get(`${outcome.commitSeq}`) > 0)
       erase(outcome);
   }
 
@@ -309,7 +345,7 @@ export class RemovalStep {
 
   /** `name` is an id as JSON. A filter on ids alone also covers those that were never written. */
   private isErasedId(name: string): boolean {
-    if (this.markOf(name) > 0) return true;
+    if (this.marks.get(name) > 0) return true;
     if (!this.erasure.digestsKeys) return false;
     try {
       const id = encodeUtf8(JSON.parse(name) as string);
@@ -323,7 +359,7 @@ export class RemovalStep {
   private isErased(result: OperationResult, seq: CommitSeq): boolean {
     if (result.kind === 'lease') {
       const { key } = result.lease;
-      return this.markOf(JSON.stringify(key)) > 0 && !this.headOf(encodeUtf8(key));
+      return this.marks.get(JSON.stringify(key)) > 0 && !this.headOf(encodeUtf8(key));
     }
     if (result.kind === 'stored') return this.isErasedPut(result.id, seq);
     if (result.kind !== 'object') return false;
@@ -333,14 +369,15 @@ export class RemovalStep {
       return span && JSON.parse(decodeUtf8(json, span.start, span.end));
     };
     const id = field('id') as string;
-    if (seq <= this.markOf(JSON.stringify(id))) return true;
+    if (seq <= this.marks.get(JSON.stringify(id))) return true;
     // A record can outlive the retention of its version.
     if (seq > Math.min(this.ns.compactedThrough, this.erasure.id)) return false;
     const stored = {
       id: encodeUtf8(id),
       type: field('type'),
-      tags: field('tags') as Record<string, unknown>,
+      tags: field('tags') as Tags,
     };
+    if (this.descendants?.includesObject(id, stored.tags, seq)) return true;
     return this.selectors.some(({ filter, objects, runs }) => {
       const { type, tags = {}, runsOf } = filter;
       if (runs?.matchesId(stored.id) && stored.tags['thread'] === runsOf) return true;
@@ -355,18 +392,20 @@ export class RemovalStep {
 
   /** The record of a put lacks its content. If the history lacks it too, the filter on ids alone decides. */
   private isErasedPut(id: string, seq: CommitSeq): boolean {
-    if (seq <= this.markOf(JSON.stringify(id))) return true;
+    if (seq <= this.marks.get(JSON.stringify(id))) return true;
     if (seq > Math.min(this.ns.compactedThrough, this.erasure.id)) return false;
     const idBytes = encodeUtf8(id);
-    return (
-      this.selectors.some(({ objects }) => objects.matchesId(idBytes)) &&
-      this.headOf(idBytes)?.commitSeq !== seq
-    );
+    const isSelected =
+      this.selectors.some(({ objects }) => objects.matchesId(idBytes)) ||
+      this.descendants?.includesObject(id, {}, seq) === true;
+    return isSelected && this.headOf(idBytes)?.commitSeq !== seq;
   }
 
-  /** Objects that were created after the request never match. */
+  /** Objects that were created after the request match only in the thread of a descendant. */
   private matches(change: ChangeRow): boolean {
-    if (!change.isPut || change.createdSeq > this.erasure.id) return false;
+    if (!change.isPut) return false;
+    if (this.descendants?.includes(change, () => change.json)) return true;
+    if (change.createdSeq > this.erasure.id) return false;
     const { id, labels } = change;
     if (this.belongsToErasedRun(id, labels, change.createdSeq)) return true;
     return this.selectors.some(
@@ -378,23 +417,6 @@ export class RemovalStep {
   private matchesBody({ where = [] }: ErasureFilter, json: Uint8Array, start: number): boolean {
     this.spend(costOf(where) * json.length);
     return meets(json, start, where);
-  }
-
-  /** `name` is an id as JSON, the commit position of a deletion, or names a run's results or children. */
-  private mark(name: string, through: number): void {
-    this.state.rows.put(this.markKey(name), encodeUtf8(`${Math.max(through, this.markOf(name))}`));
-  }
-
-  private markOf(name: string): number {
-    const row = this.state.rows.get(this.markKey(name));
-    return row ? Number(decodeUtf8(row)) : 0;
-  }
-
-  private markKey(name: string): Uint8Array {
-    return joinKey(
-      namespacePrefix(Table.erasureMarks, this.ns.number),
-      encodeUtf8(this.state.digest(encodeUtf8(name))),
-    );
   }
 
   private headOf(id: Uint8Array): HeadRow | undefined {

@@ -1,6 +1,7 @@
 // Parents and children. A parent lists the names of its unfinished children, and gets the outcome of each as a result.
 import { LIMITS, RUN_IDS, RUN_TYPES, type WaitStart } from '#contracts';
-import { digestOf, storeOutcome } from './results';
+import { childKey, idOfChild, lineageBelow } from './lineage';
+import { storeOutcome } from './results';
 import { jsonOfFields } from './run-fields';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
 import { withOutcome } from './stays';
@@ -34,15 +35,25 @@ function outcomeOf(run: StoredRun): Outcome {
   ]);
 }
 
-/** The id, the thread and the key of a child. They are the same in every attempt of its parent, and after a restore. */
-export const childId = ({ commit }: Threads, parentKey: string, name: string): string =>
-  digestOf(commit, `${parentKey}\nchild\n${name}`);
+/** The id and the thread of a child. They are the same in every attempt of its parent, and after a restore. */
+export function childId({ commit }: Threads, parent: StoredRun, name: string): string {
+  const key = childKey(commit.state.digest, parent.key, name);
+  return commit.hasBudget ? idOfChild(key, parent.value('lineage')) : key;
+}
 
-export function startChild(threads: Threads, parent: StoredRun, start: WaitStart & { type: 'child' }): void {
+/** The lineage is part of the ids of a run's children, so it can't be added while one that 0.3 has started is unfinished. */
+function withLineage({ commit }: Threads, run: StoredRun): StoredRun {
+  if (!commit.hasBudget || run.fields.has('lineage') || run.children.length > 0) return run;
+  return run.with({ lineage: lineageBelow(commit.state.digest, run.thread) });
+}
+
+export function startChild(threads: Threads, run: StoredRun, start: WaitStart & { type: 'child' }): void {
+  const parent = withLineage(threads, run);
+  const { digest } = threads.commit.state;
   const { name } = start;
   const { children } = parent;
   if (children.includes(name)) return;
-  const id = childId(threads, parent.key, name);
+  const id = childId(threads, parent, name);
   const rootId = parent.name('root') ?? parent.id;
   const depth = parent.count('depth') + 1;
   const error = refusalOf(threads, id, depth, threads.run(rootId));
@@ -54,8 +65,13 @@ export function startChild(threads: Threads, parent: StoredRun, start: WaitStart
   const root = threads.run(rootId);
   if (root) threads.save(root.with({ descendants: root.count('descendants') + 1 }));
   const fields = {
-    ...{ thread: id, key: id, parent: parent.id, parent_name: name, root: rootId, depth },
-    once_key: childId(threads, parent.onceKey, name),
+    thread: id,
+    key: childKey(digest, parent.key, name),
+    parent: parent.id,
+    parent_name: name,
+    root: rootId,
+    depth,
+    once_key: childKey(digest, parent.onceKey, name),
     retention_seconds: parent.retentionSeconds,
     trace: parent.name('trace'),
   };
@@ -98,15 +114,16 @@ export function endFamily(threads: Threads, run: StoredRun, { mustProgress = fal
 export function collectChildren(
   threads: Threads,
   parent: StoredRun,
-  ifMissing: (id: string) => 'deleted' | 'unfinished' | 'undecided',
+  ifMissing: (key: string) => 'deleted' | 'unfinished' | 'undecided',
 ): boolean {
   let hasProgressed = false;
   for (const name of new Set(parent.children)) {
-    const id = childId(threads, parent.key, name);
+    const id = childId(threads, parent, name);
     if (threads.isUnfinished(id, id)) continue;
     if (hasProgressed && threads.commit.isSpent) return false;
     const child = threads.run(id);
-    const status = child ? (child.isFinished ? 'finished' : 'unfinished') : ifMissing(id);
+    const key = childKey(threads.commit.state.digest, parent.key, name);
+    const status = child ? (child.isFinished ? 'finished' : 'unfinished') : ifMissing(key);
     if (status === 'unfinished') continue;
     if (status === 'undecided') return false;
     const outcome = child ? outcomeOf(child) : DELETED;
@@ -122,7 +139,7 @@ export function hasFinishedParent(threads: Threads, child: StoredRun): boolean {
   if (parentId === undefined || name === undefined) return false;
   const { thread = '' } = threads.commit.tags(RUN_IDS.run + parentId, RUN_TYPES.run) ?? {};
   const parent = threads.isUnfinished(parentId, thread) ? undefined : threads.run(parentId);
-  return parent?.isFinished === true && childId(threads, parent.key, name) === child.id;
+  return parent?.isFinished === true && childId(threads, parent, name) === child.id;
 }
 
 /** Reports the last version of an unfinished run that was deleted or erased to its parent. */
@@ -131,7 +148,7 @@ export function reportDeletion(threads: Threads, gone: StoredRun): void {
 }
 
 export function stopChild(threads: Threads, parent: StoredRun, name: string | undefined): void {
-  const child = name === undefined ? undefined : threads.run(childId(threads, parent.key, name));
+  const child = name === undefined ? undefined : threads.run(childId(threads, parent, name));
   // Clients can write a chain of any length, which would overflow the stack.
   const depth = child?.count('depth') ?? 0;
   if (child && depth > parent.count('depth') && depth <= LIMITS.runDepth) threads.stop(child);
@@ -141,7 +158,7 @@ function reportToParent(threads: Threads, child: StoredRun, outcome: Outcome): v
   const [parentId, name] = [child.name('parent'), child.name('parent_name')];
   const parent = parentId === undefined ? undefined : threads.run(parentId);
   if (name === undefined || parent?.isFinished !== false || !parent.children.includes(name)) return;
-  if (childId(threads, parent.key, name) === child.id)
+  if (childId(threads, parent, name) === child.id)
     deliverOutcome(threads, parent, { id: child.id, name }, outcome);
 }
 

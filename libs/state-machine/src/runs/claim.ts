@@ -71,9 +71,8 @@ function hasCurrentChildren(threads: Threads, id: string): boolean {
   const { commit } = threads;
   const run = commit.hasBudget ? threads.run(id) : undefined;
   if (run?.isFinished !== false) return true;
-  // The key of a child is its id.
-  return collectChildren(threads, run, (child) =>
-    commit.stream(RUN_IDS.events + child)?.isClosed === false ? 'unfinished' : 'deleted',
+  return collectChildren(threads, run, (key) =>
+    commit.stream(RUN_IDS.events + key)?.isClosed === false ? 'unfinished' : 'deleted',
   );
 }
 

@@ -125,7 +125,7 @@ class ChangeRepair {
     if (gone) {
       if (!gone.isFinished && this.existed(RUN_IDS.run + (parent ?? ''))) reportDeletion(threads, gone);
       const item = this.forEach(gone.children, (name) => {
-        if (this.existed(RUN_IDS.run + childId(threads, gone.key, name))) stopChild(threads, gone, name);
+        if (this.existed(RUN_IDS.run + childId(threads, gone, name))) stopChild(threads, gone, name);
       });
       if (item !== undefined) return item;
     }

@@ -57,6 +57,7 @@ export interface RunChanges {
   readonly unanswered?: readonly Question[];
   readonly sleeps?: readonly Sleep[];
   readonly children?: readonly string[];
+  readonly lineage?: string;
   readonly descendants?: number;
   readonly paused?: boolean;
   readonly early_wakes?: number;

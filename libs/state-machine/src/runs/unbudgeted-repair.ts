@@ -112,7 +112,7 @@ class Repair {
   private collectChildren(parent: StoredRun): void {
     const { threads } = this;
     for (const name of parent.children) {
-      const id = childId(threads, parent.key, name);
+      const id = childId(threads, parent, name);
       const child = threads.isUnfinished(id, id) ? undefined : threads.run(id);
       if (child?.isFinished) endFamily(threads, child);
     }
