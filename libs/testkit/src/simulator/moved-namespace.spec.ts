@@ -184,7 +184,7 @@ test('a copy that an election interrupts starts again while the namespace takes 
     const begun = target.applied;
     while (target.applied < begun + 3) await turn();
     target.advanceTerm((target.term + 1) as Term);
-    while (driver.get(DEFAULT_GROUP)?.ownership.get(MOVED) === undefined) await turn();
+    while (driver.get(DEFAULT_GROUP)?.ownership.stateOf(MOVED) === 'owned') await turn();
     const frozenAt = target.applied;
     while (movingTo() !== undefined) await turn();
     await set;

@@ -112,7 +112,7 @@ const PRODUCT_BUGS = {
   ],
   /** The new group serves a namespace without the rows that were written during the copy. */
   skipLastRows: [
-    ['replication/src/features/moves/namespace-mover.js', 'await succeeds(() => copy.rest())', 'true'],
+    ['replication/src/features/moves/arrivals.js', 'await this.isPossible(() => copy.rest())', 'true'],
   ],
   /** Old history is also removed while a namespace is being copied. */
   tendFrozen: [

@@ -2,8 +2,10 @@ import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { LogCopies } from '../reservations/log-copies';
+import { Arrivals } from './arrivals';
 import { MoveRoom } from './move-room';
 import { NamespaceMover } from './namespace-mover';
+import { OldGroup } from './old-group';
 import { RowServer } from './row-server';
 
 export interface MovesPart extends NodePart {
@@ -13,7 +15,9 @@ export interface MovesPart extends NodePart {
 /** Moves namespaces between groups, and serves the rows of those that leave a group of this node. */
 export function movesPart(context: NodeContext, copies: LogCopies): MovesPart {
   const rows = new RowServer({ ...context, replica: (group) => context.driver.get(group) });
-  const mover = new NamespaceMover({ ...context, rows, room: new MoveRoom(context, copies) });
+  const oldGroup = new OldGroup(context);
+  const arrivals = new Arrivals({ ...context, rows, oldGroup, room: new MoveRoom(context, copies) });
+  const mover = new NamespaceMover({ ...context, arrivals, oldGroup });
   context.downloadServer.register(PeerKind.namespaceRows, (from, body) => rows.download(from, body));
   return {
     cancelMove: (document) => mover.cancel(document),

@@ -1,5 +1,13 @@
-import { type Command, type CommandOutcome, type GroupId, StateError, type Term } from '#contracts';
-import { isIndependentPage, readBack, type StateReader } from '#state-machine';
+import {
+  type Command,
+  type CommandOutcome,
+  type GroupId,
+  type MemberId,
+  type RowPlace,
+  StateError,
+  type Term,
+} from '#contracts';
+import { firstRowFrom, isIndependentPage, readBack, type StateReader } from '#state-machine';
 import { moved } from '../../errors';
 import type { Replica } from '../../group/replica';
 import { PageImports } from './page-imports';
@@ -20,6 +28,8 @@ export interface CopyJob {
   readonly term: Term;
   /** The time of the old group's log. The target's must reach it, even if no history with that time is left to copy. */
   readonly timeMs: number;
+  /** The replicas that earlier attempts have copied from, the latest last. */
+  readonly triedSources: readonly MemberId[];
   /** Whether the documents still ask for this move: an operator may cancel it. */
   readonly isWanted: () => boolean;
 }
@@ -31,6 +41,8 @@ const STEP_TIMEOUT_MS = 10_000;
  */
 const FEW_ROWS = 1_000;
 const MOST_ROUNDS = 10;
+/** Maximum number of rows that one command removes, so that applying it never blocks for long. */
+const ROWS_PER_DROP = 512;
 
 /**
  * Copies the rows of a namespace into another group, through that group's log. Every page is read back from the
@@ -49,12 +61,17 @@ export class NamespaceCopy {
     private readonly options: RowClientOptions,
     private readonly job: CopyJob,
   ) {
-    this.client = new RowClient(options, () => this.mayContinue);
+    this.client = new RowClient(options, job.triedSources, () => this.mayContinue);
   }
 
   /** The state that receives the rows. */
   get store(): StateReader {
     return this.job.target.store;
+  }
+
+  /** Those of the job, and the source of this copy. */
+  get triedSources(): readonly MemberId[] {
+    return this.client.triedSources;
   }
 
   /** Resolves once few rows are left to copy. Rejects if no replica can serve such a copy. */
@@ -79,11 +96,16 @@ export class NamespaceCopy {
   async propose(command: Command): Promise<Extract<CommandOutcome, { kind: 'done' }>> {
     const { clock } = this.options;
     const { target, timeMs } = this.job;
-    if (!this.mayContinue) throw moved();
+    this.refuseEnded();
     const deadlineMs = clock.monotonicMs() + STEP_TIMEOUT_MS;
     const outcome = await target.proposals.submit({ command, deadlineMs, minTimeMs: timeMs });
     if (outcome.kind === 'done') return outcome;
     throw new StateError(outcome.code, outcome.detail, outcome.extras);
+  }
+
+  /** Throws if the move was cancelled, or the term of the copy is over. */
+  refuseEnded(): void {
+    if (!this.mayContinue) throw moved();
   }
 
   private get mayContinue(): boolean {
@@ -124,5 +146,19 @@ export class NamespaceCopy {
         `the copy of a namespace from group ${group} to group ${target.group} has different rows`,
       );
     }
+  }
+}
+
+/**
+ * Removes all rows of a namespace, page by page. Each page starts at the first remaining row. If it started at the
+ * beginning, every replica would skip all removed rows again for each page, which takes quadratic time.
+ */
+export async function dropRows(group: Pick<NamespaceCopy, 'propose' | 'store'>, ns: string): Promise<void> {
+  let from: RowPlace | undefined;
+  for (;;) {
+    const place = from === undefined ? {} : { from };
+    const outcome = await group.propose({ kind: 'dropNamespace', ns, limit: ROWS_PER_DROP, ...place });
+    if (outcome.results.length === 0) return;
+    from = firstRowFrom(group.store, ns, from);
   }
 }

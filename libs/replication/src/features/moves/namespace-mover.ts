@@ -1,16 +1,5 @@
-import {
-  type Command,
-  type CommandOutcome,
-  commitSeq,
-  type CommitSeq,
-  type GroupId,
-  logIndex,
-  NO_MEMBER,
-  type OwnershipState,
-  type RowPlace,
-  StateError,
-} from '#contracts';
-import { firstRowFrom, readNamespace, wasWritten } from '#state-machine';
+import { type Command, type CommandOutcome, type GroupId, logIndex, StateError } from '#contracts';
+import { readNamespace, wasWritten } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
 import {
@@ -24,28 +13,19 @@ import {
 } from '../../cluster/earlier-groups';
 import { expectedMembers } from '../../cluster/expected-members';
 import { hasLostQuorum, isAbandoned } from '../../cluster/groups-in-use';
-import type { MetaWriter } from '../../cluster/meta-writer';
-import { isNoRoom } from '../../disk/no-room';
+import type { NodeContext } from '../../cluster/node-context';
 import type { Replica } from '../../group/replica';
-import type { Forwarding } from '../../peers/forwarding';
-import { LIVE_MOVES_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
-import type { MoveRoom } from './move-room';
-import { NamespaceCopy } from './namespace-copy';
-import type { RowClientOptions } from './row-client';
+import type { Arrivals } from './arrivals';
+import { dropRows } from './namespace-copy';
+import { cancelledAt, type OldGroup } from './old-group';
 
-export interface NamespaceMoverOptions extends RowClientOptions {
-  readonly writer: MetaWriter;
-  readonly forwarding: Pick<Forwarding, 'submit'>;
-  readonly room: MoveRoom;
-  /** Returns the status of all nodes that respond. */
-  readonly gather: () => Promise<readonly NodeStatus[]>;
-  readonly onWarning: (what: string, error: Error) => void;
+export interface NamespaceMoverOptions extends NodeContext {
+  readonly arrivals: Arrivals;
+  readonly oldGroup: OldGroup;
 }
 
 const STEP_TIMEOUT_MS = 10_000;
-/** Maximum number of rows that one command removes, so that applying it never blocks for long. */
-const ROWS_PER_DROP = 512;
 
 /**
  * Moves namespaces to the groups in their documents. The leader of the new group carries out the move:
@@ -69,7 +49,7 @@ export class NamespaceMover {
 
   /** Starts the work that the current documents require of this node. */
   tick(): void {
-    this.options.room.tick();
+    this.options.arrivals.tick();
     for (const document of this.options.directory.unsettled()) {
       if (this.busy.has(document.ns)) continue;
       const work = this.workOn(document);
@@ -88,29 +68,9 @@ export class NamespaceMover {
     }
   }
 
-  /**
-   * Cancels a move in the log of the group that the namespace is leaving, which serves it again. That is the same log
-   * in which the move would take it away, so only one of the two happens. Works while the target can't be reached.
-   *
-   * Resolves with the document to write. Rejects with `conflict` if the move has gone too far.
-   */
-  async cancel(document: Versioned<NamespaceDocument>): Promise<Versioned<NamespaceDocument>> {
-    const { ns, group, movingTo, erasing } = document;
-    if (this.options.directory.commandLevel < LIVE_MOVES_LEVEL) {
-      const detail = 'A move can be cancelled once all nodes run this version: upgrade the others first.';
-      throw new StateError('not_ready', detail, { retry_after: 60 });
-    }
-    const generation = cancelledAt(document);
-    await this.decide(group, { ns, generation, state: 'owned', seqFloor: NO_FLOOR }).catch(
-      (error: unknown) => {
-        if (!(error instanceof StateError) || error.code !== 'conflict') throw error;
-        const detail =
-          'The namespace has been handed over to its new placement; try again when it has arrived.';
-        throw new StateError('conflict', detail, { retry_after: 1 });
-      },
-    );
-    const left = movingTo === undefined ? [] : [movingTo];
-    return { ...document, generation, movingTo: undefined, erasing: [...new Set([...erasing, ...left])] };
+  /** See {@link OldGroup.cancel}. */
+  cancel(document: Versioned<NamespaceDocument>): Promise<Versioned<NamespaceDocument>> {
+    return this.options.oldGroup.cancel(document);
   }
 
   private workOn(document: Versioned<NamespaceDocument>): (() => Promise<void>) | undefined {
@@ -122,6 +82,7 @@ export class NamespaceMover {
         return () => this.options.writer.writeNamespace({ ...document, generation: known.generation });
       const target = this.ledReplica(movingTo);
       if (target !== undefined) return () => this.moveIn(document, target);
+      if (known?.state === 'frozen') return () => this.thawIfStranded(document);
     }
     const left = erasing.map((one) => this.ledReplica(one)).find((replica) => replica !== undefined);
     if (left !== undefined) return () => this.erase(document, left);
@@ -154,26 +115,7 @@ export class NamespaceMover {
 
   private async moveIn(document: Versioned<NamespaceDocument>, target: Replica): Promise<void> {
     const { ns, group } = document;
-    const generation = document.generation + 1;
-    const known = target.ownership.get(ns);
-    if (known?.state !== 'owned' || known.generation !== generation) {
-      const { term } = target.status();
-      const isWanted = (): boolean => {
-        const now = this.options.directory.namespaces.get(ns);
-        return now?.movingTo === target.group && now.generation === document.generation;
-      };
-      const sources = (await this.options.gather()).flatMap(({ replicas }) =>
-        replicas.filter((one) => one.group === group),
-      );
-      // Without a leader, the old group couldn't freeze the namespace, and the copy would be in vain.
-      if (sources.every(({ leader }) => leader === NO_MEMBER)) return;
-      const timeMs = Math.max(0, ...sources.map((one) => one.timeMs ?? 0));
-      const copy = new NamespaceCopy(this.options, { ns, group, generation, target, term, timeMs, isWanted });
-      await this.copyWithinRoom(document, target, copy);
-      // Watchers have been sent positions of the old group for as long as it served the namespace.
-      const last = await this.decide(group, { ns, generation, state: 'released', seqFloor: NO_FLOOR });
-      await copy.propose({ kind: 'ownership', ns, generation, state: 'owned', seqFloor: last.commitSeq });
-    }
+    if (!(await this.options.arrivals.attempt(document, target))) return;
     // The target of a fork usually has no rows, and neither has a namespace that is pinned before its first write.
     const left = readNamespace(target.store, ns) === undefined ? [] : [group];
     await this.write({
@@ -186,71 +128,12 @@ export class NamespaceMover {
     });
   }
 
-  /** A move that waits for room has no rows in the new group, and doesn't keep the namespace frozen. */
-  private async copyWithinRoom(
-    document: Versioned<NamespaceDocument>,
-    target: Replica,
-    copy: NamespaceCopy,
-  ): Promise<void> {
-    const { room } = this.options;
-    const { ns } = document;
-    const generation = document.generation + 1;
-    let hasRoom = false;
-    try {
-      if (target.ownership.get(ns) !== undefined && readNamespace(target.store, ns) !== undefined)
-        await dropRows(copy, ns);
-      await room.reserve(document, target);
-      hasRoom = true;
-      await this.prepare(ns, copy, { generation, known: target.ownership.get(ns) !== undefined });
-      await this.copyAll(document, copy, generation);
-    } catch (error) {
-      if (isNoRoom(error) && hasRoom) room.ranOut(ns);
-      if (isNoRoom(error) && target.ownership.get(ns)?.generation === generation)
-        await this.startOver(document);
-      throw error;
-    } finally {
-      room.release(ns, target);
-    }
-  }
-
-  /** Cancels an attempt that may have frozen the namespace. The move stays in the document, at a new generation. */
-  private async startOver(document: Versioned<NamespaceDocument>): Promise<void> {
-    const { writer, room } = this.options;
-    try {
-      const { generation } = await this.cancel(document);
-      await writer.writeNamespace({ ...document, generation });
-    } catch (error) {
-      if (!(error instanceof StateError) || error.code !== 'conflict') throw error;
-      room.handedOver(document.ns);
-    }
-  }
-
-  /** Prepares the new group: erases rows that an earlier stay or an earlier attempt left there. */
-  private async prepare(
-    ns: string,
-    copy: NamespaceCopy,
-    { generation, known }: { readonly generation: number; readonly known: boolean },
-  ): Promise<void> {
-    if (known) await dropRows(copy, ns);
-    await copy.propose({ kind: 'ownership', ns, generation, state: 'loading', seqFloor: NO_FLOOR });
-  }
-
-  /** Copies while clients write, freezes the namespace and copies the rest. If that fails, copies all of it frozen. */
-  private async copyAll(
-    { ns, group }: NamespaceDocument,
-    copy: NamespaceCopy,
-    generation: number,
-  ): Promise<void> {
-    const isAhead = await succeeds(() => copy.ahead());
-    // Rows that were copied ahead may have been deleted since, with no record of it. This step fails if another node
-    // leads the target by now, and so leaves the namespace unfrozen: that node can copy ahead again.
-    if (!isAhead) await dropRows(copy, ns);
-    await this.decide(group, { ns, generation, state: 'frozen', seqFloor: NO_FLOOR });
-    if (isAhead) {
-      if (await succeeds(() => copy.rest())) return;
-      await dropRows(copy, ns);
-    }
-    await copy.frozen();
+  /** Ends a freeze whose target has failed, so that writes don't wait for its return. */
+  private async thawIfStranded(document: Versioned<NamespaceDocument>): Promise<void> {
+    const { oldGroup, gather } = this.options;
+    const replicas = (await gather()).flatMap((status) => status.replicas);
+    const isLed = replicas.some(({ group, role }) => group === document.movingTo && role === 'leader');
+    if (!isLed) await oldGroup.startOver(document);
   }
 
   /** Removes the rows of a namespace from a group that it has left. */
@@ -334,20 +217,6 @@ export class NamespaceMover {
     return this.options.writer.writeNamespace(withScrubbing(document, this.options.directory));
   }
 
-  /** Changes the state of the namespace in a group, through the group's log. */
-  private async decide(
-    group: GroupId,
-    ownership: {
-      readonly ns: string;
-      readonly generation: number;
-      readonly state: OwnershipState;
-      readonly seqFloor: CommitSeq;
-    },
-  ): Promise<Done> {
-    const command = { kind: 'ownership', ...ownership } as const;
-    return refuseRejected(await this.options.forwarding.submit(group, command, STEP_TIMEOUT_MS));
-  }
-
   private async propose({ proposals }: Replica, command: Command): Promise<Done> {
     const deadlineMs = this.options.clock.monotonicMs() + STEP_TIMEOUT_MS;
     return refuseRejected(await proposals.submit({ command, deadlineMs }));
@@ -355,41 +224,6 @@ export class NamespaceMover {
 }
 
 type Done = Extract<CommandOutcome, { kind: 'done' }>;
-
-/**
- * The generation at which a move is cancelled, and above which the next one begins. The move itself runs at the one
- * before, so its steps are rejected after the cancellation, and a late cancellation is rejected after the next move.
- */
-function cancelledAt({ generation }: NamespaceDocument): number {
-  return generation + 2;
-}
-
-const NO_FLOOR = commitSeq(0);
-
-/**
- * Removes all rows of a namespace, page by page. Each page starts at the first remaining row. If it started at the
- * beginning, every replica would skip all removed rows again for each page, which takes quadratic time.
- */
-async function dropRows(group: Pick<NamespaceCopy, 'propose' | 'store'>, ns: string): Promise<void> {
-  let from: RowPlace | undefined;
-  for (;;) {
-    const place = from === undefined ? {} : { from };
-    const outcome = await group.propose({ kind: 'dropNamespace', ns, limit: ROWS_PER_DROP, ...place });
-    if (outcome.results.length === 0) return;
-    from = firstRowFrom(group.store, ns, from);
-  }
-}
-
-/** Returns whether the work succeeded; false if a node did not respond or leadership changed. Rejects with `noRoom`. */
-async function succeeds(work: () => Promise<unknown>): Promise<boolean> {
-  try {
-    await work();
-    return true;
-  } catch (error) {
-    if (error instanceof StateError && !isNoRoom(error)) return false;
-    throw error;
-  }
-}
 
 function refuseRejected(outcome: CommandOutcome): Done {
   if (outcome.kind === 'done') return outcome;

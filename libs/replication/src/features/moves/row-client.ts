@@ -1,4 +1,4 @@
-import { type MemberId, StateError } from '#contracts';
+import { type GroupId, type MemberId, StateError } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
 import { moved } from '../../errors';
@@ -7,6 +7,7 @@ import { type Download, type Downloads, isLinkFailure } from '../../group/catch-
 import type { Driver } from '../../group/driver';
 import type { Clock, Network } from '../../ports';
 import { PeerKind } from '../../protocol/peer-kinds';
+import { needsFreeze } from './row-copies';
 import { decodeRowResponse, encodeRowRequest, type RowRequest, type RowResponse } from './row-request';
 import type { RowServer } from './row-server';
 
@@ -23,6 +24,7 @@ export interface RowClientOptions {
 
 /** Time for a replica to apply the freeze. */
 const REFUSED_MS = 10_000;
+const SHORT_WAIT_MS = 1_000;
 const ASK_AGAIN_MS = 20;
 const RETRIES = 2;
 
@@ -31,20 +33,30 @@ export class RowClient {
   /** The replica that has served the previous page. Unless the copy is frozen, only that one has the touched rows. */
   private source: MemberId | undefined;
   private download: Download | undefined;
+  private readonly begunMs: number;
 
   constructor(
     private readonly options: RowClientOptions,
+    private readonly earlierSources: readonly MemberId[],
     private readonly isWanted: () => boolean,
-  ) {}
+  ) {
+    this.begunMs = options.clock.monotonicMs();
+  }
 
-  /** Until {@link close}, each request must follow the previous page. Rejects with `moved` if no replica serves it. */
+  get triedSources(): readonly MemberId[] {
+    const { source, earlierSources } = this;
+    return source === undefined
+      ? earlierSources
+      : [...earlierSources.filter((other) => other !== source), source];
+  }
+
+  /** Until {@link close}, each request must follow the previous page. Rejects if no replica serves it. */
   async page(request: RowRequest): Promise<RowResponse> {
-    const { network, clock, member, downloads } = this.options;
+    const { clock } = this.options;
     const startMs = clock.monotonicMs();
     for (;;) {
-      let isRefused = false;
+      const errors: StateError[] = [];
       for (const holder of this.holdersFor(request)) {
-        if (holder !== member && !network.connected(holder)) continue;
         try {
           const response = await this.pageOf(holder, request);
           this.source = holder;
@@ -52,13 +64,13 @@ export class RowClient {
         } catch (error) {
           this.close();
           if (!(error instanceof StateError)) throw error;
-          isRefused ||= !isLinkFailure(error);
+          errors.push(error);
         }
       }
-      // Writes wait during the last round, and another replica can serve the frozen namespace.
-      const waitMs = isRefused || request.stage === 'last' ? REFUSED_MS : downloads.resumeMs;
-      if (this.source === undefined && request.stage === 'ahead') throw moved();
-      if (!this.isWanted() || clock.monotonicMs() - startMs >= waitMs) throw moved();
+      const final = errors.find(needsFreeze);
+      if (final !== undefined) throw final;
+      const isOverdue = clock.monotonicMs() - startMs >= this.patienceMs(request, errors, startMs);
+      if (isOverdue || !this.isWanted()) throw moved();
       await new Promise<void>((resolve) => clock.after(ASK_AGAIN_MS, resolve));
     }
   }
@@ -68,13 +80,40 @@ export class RowClient {
     this.download = undefined;
   }
 
+  /** Returns how long a page that was first requested at `startMs` is worth waiting for. */
+  private patienceMs({ group, stage }: RowRequest, errors: readonly StateError[], startMs: number): number {
+    const { resumeMs } = this.options.downloads;
+    if (this.source === undefined && stage === 'ahead') {
+      // Such a replica has yet to apply the document of the move.
+      return errors.some(({ code }) => code === 'region_not_allowed') ? SHORT_WAIT_MS : 0;
+    }
+    if (!errors.every(isLinkFailure)) return REFUSED_MS;
+    // Writes wait during the last round.
+    if (stage === 'last') return SHORT_WAIT_MS;
+    if (this.connectedHolders(group).every((holder) => holder === this.source)) return resumeMs;
+    // Starting over at another replica costs about the time that the copy has taken.
+    return Math.min(resumeMs, Math.max(SHORT_WAIT_MS, startMs - this.begunMs));
+  }
+
   private holdersFor({ group, stage }: RowRequest): Iterable<MemberId> {
+    const { source } = this;
+    if (source === undefined) return this.connectedHolders(group);
+    const known = this.reaches(source) ? [source] : [];
+    return stage === 'frozen' ? new Set([...known, ...this.connectedHolders(group)]) : known;
+  }
+
+  /** This node comes first, and the sources of failed attempts last. */
+  private connectedHolders(group: GroupId): readonly MemberId[] {
     const { directory, member, driver } = this.options;
-    const known = this.source === undefined ? [] : [this.source];
-    if (known.length > 0 && stage !== 'frozen') return known;
     const own = driver.get(group) === undefined ? [] : [member];
     const voters = directory.groups.get(group)?.voters ?? [];
-    return new Set([...known, ...own, ...voters.filter((voter) => voter !== member)]);
+    return [...own, ...voters.filter((voter) => voter !== member && this.reaches(voter))].sort(
+      (left, right) => this.earlierSources.indexOf(left) - this.earlierSources.indexOf(right),
+    );
+  }
+
+  private reaches(holder: MemberId): boolean {
+    return holder === this.options.member || this.options.network.connected(holder);
   }
 
   private async pageOf(from: MemberId, request: RowRequest): Promise<RowResponse> {

@@ -1,4 +1,4 @@
-import type { MemberId, RowPlace } from '#contracts';
+import { type MemberId, type RowPlace, StateError } from '#contracts';
 import { TouchedRows, exportPlaces, exportRows, readNamespace, type WriteSet } from '#state-machine';
 import type { Clock } from '../../ports';
 import { moved } from '../../errors';
@@ -23,15 +23,14 @@ interface Copy {
   round: number;
   places: readonly RowPlace[];
   usedMs: number;
-  /** Whether some of the writes were not recorded, so that the copy can't continue. */
-  isLost: boolean;
+  /** Set if some of the writes were not recorded, so that the copy can't continue. */
+  failure: StateError | undefined;
   end: () => void;
 }
 
 /**
  * Copies from this node's replicas that start before the namespace is frozen. The touched rows are only recorded in
- * memory, so a copy can only continue at the node and in the process where it started. Otherwise it starts again, or is
- * made frozen.
+ * memory, so a copy can only continue at the node and in the process where it started. Otherwise it starts again.
  */
 export class RowCopies {
   private readonly copies = new Map<string, Copy>();
@@ -59,9 +58,8 @@ export class RowCopies {
     this.copies.get(ns)?.end();
     const ownership = replica.ownership.get(ns);
     const namespace = readNamespace(replica.store, ns);
-    // A frozen namespace is copied as it is, and one without rows needs no copy ahead of the freeze.
-    if (ownership?.generation === generation || !replica.ownership.mayRead(ns) || namespace === undefined)
-      throw moved();
+    if (ownership?.generation === generation || !replica.ownership.mayRead(ns)) throw moved();
+    if (namespace === undefined) throw onlyFrozen('The namespace has no rows.');
     const touched = new TouchedRows(namespace.number);
     const copy: Copy = {
       from,
@@ -71,18 +69,18 @@ export class RowCopies {
       round: 0,
       places: [],
       usedMs: 0,
-      isLost: false,
+      failure: undefined,
       end: () => undefined,
     };
     const stop = replica.follow({
       wrote: (writes: WriteSet) => {
         touched.wrote(writes);
-        if (touched.size > MOST_TOUCHED_ROWS) lose();
+        if (touched.size > MOST_TOUCHED_ROWS) lose(onlyFrozen('Too many rows were written during the copy.'));
       },
       lost: () => lose(),
     });
-    const lose = (): void => {
-      copy.isLost = true;
+    const lose = (failure = moved()): void => {
+      copy.failure = failure;
       stop();
       touched.take();
     };
@@ -103,7 +101,8 @@ export class RowCopies {
       copy.touched.number === readNamespace(replica.store, ns)?.number &&
       copy.request.generation === generation &&
       copy.request.attempt === attempt;
-    if (!isOf || copy.isLost || !replica.ownership.mayRead(ns)) throw moved();
+    if (!isOf || !replica.ownership.mayRead(ns)) throw moved();
+    if (copy.failure !== undefined) throw copy.failure;
     return copy;
   }
 
@@ -128,4 +127,13 @@ export class RowCopies {
     const idleSinceMs = this.clock.monotonicMs() - IDLE_MS;
     for (const copy of this.copies.values()) if (copy.usedMs < idleSinceMs) copy.end();
   }
+}
+
+function onlyFrozen(detail: string): StateError {
+  return new StateError('precondition_failed', detail);
+}
+
+/** Whether a replica has reported that the namespace can't be copied while clients write. */
+export function needsFreeze(error: StateError): boolean {
+  return error.code === 'precondition_failed';
 }
