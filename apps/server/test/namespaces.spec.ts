@@ -33,6 +33,7 @@ describe('/admin/namespaces', () => {
       group_id: 2,
       moving_to_group_id: null,
       state: 'active',
+      regions_after_delete: null,
       under_replicated: false,
     };
     // The response can come before or after the end of the move and of the builds.

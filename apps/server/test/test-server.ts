@@ -161,6 +161,9 @@ export function pretendSettings(
   jest
     .spyOn(engine.namespaces, 'settings')
     .mockImplementation((name) => (name === ns ? { ...NO_SETTINGS, ...settings } : real(name)));
+  jest
+    .spyOn(engine.namespaces, 'servingRegions')
+    .mockImplementation((name) => engine.namespaces.settings(name)?.regions);
 }
 
 export function send(

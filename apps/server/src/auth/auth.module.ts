@@ -35,7 +35,8 @@ import { Authorizer } from './authorizer';
         authenticator: Authenticator,
       ) => {
         const settingsOf = (ns: string): NamespaceSettings | undefined => engine.namespaces.settings(ns);
-        const authorizer = new Authorizer(config, metrics, settingsOf, authenticator);
+        const servingRegions = (ns: string) => engine.namespaces.servingRegions(ns);
+        const authorizer = new Authorizer(config, metrics, settingsOf, servingRegions, authenticator);
         engine.access.onSettingsChange(() => authorizer.settingsChanged());
         return authorizer;
       },

@@ -41,6 +41,7 @@ export class Authorizer {
     private readonly metrics: ServerMetrics,
     /** Returns the settings of a namespace; a lookup in memory. */
     private readonly settingsOf: (ns: string) => NamespaceSettings | undefined,
+    private readonly servingRegions: (ns: string) => readonly string[] | undefined,
     private readonly authenticator: Authenticator,
   ) {
     metrics.restrictLabels((ns) => settingsOf(ns)?.regions?.includes(config.region) ?? true);
@@ -99,7 +100,7 @@ export class Authorizer {
 
   checkRegionPin(ns: string, operation: CapabilityOperation): void {
     const { region } = this.config;
-    const regions = this.settingsOf(ns)?.regions;
+    const regions = this.servingRegions(ns);
     if (!regions || regions.includes(region)) return;
     this.metrics.refusedByRegion(operation, 'pin');
     throw new StateError(

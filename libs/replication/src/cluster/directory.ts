@@ -1,18 +1,26 @@
 import { commitSeq, type ChangeBatch, type CommitSeq, type GroupId, type MemberId } from '#contracts';
 import { evaluateRead, type StateReader } from '#state-machine';
-import { DEFAULT_GROUP, homeOf } from '../group/default-group';
+import { DEFAULT_GROUP, homeGroupIds, homeOf } from '../group/default-group';
+import { homeAmong } from '../group/home-rules';
+import { isPattern, prefixOf } from '../group/prefix-map';
 import type { FoundingMember } from './identity';
 import {
   META_NAMESPACES,
+  PINS_MARK,
   REMOVALS_MARK,
   groupDocument,
   namespaceDocument,
+  neverPlaced,
   nodeDocument,
   parseStored,
+  patternDocument,
   type GroupDocument,
   type NamespaceDocument,
+  type NamespaceSettings,
   type NodeDocument,
 } from './documents';
+import { effectiveSettings, isWithin } from './effective-settings';
+import { Patterns } from './patterns';
 import { nodeOf } from './shards';
 
 /** A document with its version, for a compare-and-set write. */
@@ -23,6 +31,8 @@ export type Versioned<Document> = Document & { readonly version: CommitSeq };
  * decisions based on it are written by compare-and-set, and groups refuse requests that were routed by stale documents.
  */
 export class Directory {
+  readonly patterns = new Patterns();
+  private effective = new WeakMap<NamespaceDocument, NamespaceSettings>();
   private nodesByMember = new Map<MemberId, Versioned<NodeDocument>>();
   private groupsById = new Map<GroupId, Versioned<GroupDocument>>();
   private readonly holdersByGroup = new Map<GroupId, readonly MemberId[]>();
@@ -31,7 +41,9 @@ export class Directory {
   private readonly indexedNames = new Set<string>();
   private readonly homeRegions = new Map<string, string>();
   private readonly leasedNames = new Set<string>();
-  private removalsVersion: CommitSeq | undefined;
+  private readonly documentsByGroup = new Map<GroupId, number>();
+  private readonly forksByOrigin = new Map<string, number>();
+  private readonly marks = new Map<string, CommitSeq>();
   private level: number;
   private changes = 0;
 
@@ -46,7 +58,47 @@ export class Directory {
 
   /** Returns the group of a namespace without a document. */
   homeOf(ns: string): GroupId {
-    return homeOf(ns, this.homeGroups);
+    const homes = this.patterns.homesOf(ns);
+    return homes === undefined ? homeOf(ns, this.homeGroups) : homeAmong(homes, ns);
+  }
+
+  /** Returns the document with which a namespace begins. */
+  firstDocument(ns: string): NamespaceDocument {
+    return { ...neverPlaced(ns, this.homeOf(ns)), dropped: true };
+  }
+
+  groupOf(ns: string): GroupId {
+    return this.namespacesByName.get(ns)?.group ?? this.homeOf(ns);
+  }
+
+  /** Returns the groups that may serve namespaces with a prefix. Reads all documents. */
+  groupsUnder(prefix: string): ReadonlySet<GroupId> {
+    const groups = new Set(this.patterns.homesOf(prefix) ?? homeGroupIds(this.homeGroups));
+    for (const { homes = [] } of this.patterns.below(prefix)) for (const home of homes) groups.add(home);
+    for (const { ns, group } of this.namespacesByName.values()) if (ns.startsWith(prefix)) groups.add(group);
+    return groups;
+  }
+
+  /** Returns the effective settings: each comes from the namespace itself, else from the longest pattern that has it. */
+  settingsOf(ns: string): NamespaceSettings | undefined {
+    const document = this.namespacesByName.get(ns);
+    const enclosing = this.patterns.settingsOf(ns);
+    if (enclosing === undefined) return document?.settings;
+    if (document === undefined || document.dropped) return enclosing;
+    if (!this.effective.has(document))
+      this.effective.set(document, effectiveSettings(document.settings, enclosing));
+    return this.effective.get(document);
+  }
+
+  /**
+   * Returns the regions whose nodes may serve a namespace; `undefined` for all. A first pin applies at once. After a
+   * change of the pin, the old regions also serve it until the hand-over.
+   */
+  servingRegions(ns: string): readonly string[] | undefined {
+    const pin = this.settingsOf(ns)?.regions;
+    if (pin === undefined) return undefined;
+    const held = this.groupsById.get(this.groupOf(ns))?.regions ?? pin;
+    return isWithin(held, pin) ? pin : [...new Set([...held, ...pin])];
   }
 
   /** Home groups exist before their documents do. */
@@ -72,14 +124,29 @@ export class Directory {
     return this.namespacesByName;
   }
 
-  /** Increases with every change of {@link namespaces}. */
+  /** Increases with every change of {@link namespaces} or {@link patterns}. */
   get namespaceChanges(): number {
-    return this.changes;
+    return this.changes + this.patterns.changes;
   }
 
-  /** Version of {@link REMOVALS_MARK}. It changes whenever a node is about to be removed. */
+  /** Version of {@link REMOVALS_MARK}. It changes whenever a node is about to be removed, and with patterns. */
   get removals(): CommitSeq | undefined {
-    return this.removalsVersion;
+    return this.marks.get(REMOVALS_MARK);
+  }
+
+  /** Version of {@link PINS_MARK}. */
+  get pins(): CommitSeq | undefined {
+    return this.marks.get(PINS_MARK);
+  }
+
+  /** The number of documents whose namespace is in a group or moving to it. Groups without any have no entry. */
+  get documentCounts(): ReadonlyMap<GroupId, number> {
+    return this.documentsByGroup;
+  }
+
+  /** Returns the number of forks that have inherited the settings of a namespace or a pattern. */
+  inheritingForks(origin: string): number {
+    return this.forksByOrigin.get(origin) ?? 0;
   }
 
   /** Yields the namespaces that are moving to another group, or have left bytes in one. */
@@ -135,18 +202,15 @@ export class Directory {
   /** Reads all documents again. */
   refresh(reader: StateReader): void {
     this.refreshNodesAndGroups(reader);
-    this.namespacesByName.clear();
-    this.unsettledNames.clear();
-    this.indexedNames.clear();
-    this.homeRegions.clear();
-    this.leasedNames.clear();
-    this.removalsVersion = undefined;
-    for (const stored of rows(reader, META_NAMESPACES.namespaces)) this.takeNamespace(stored);
+    for (const ns of this.namespacesByName.keys()) this.forgetNamespace(ns);
+    this.marks.clear();
+    this.patterns.clear();
+    for (const stored of rows(reader, META_NAMESPACES.namespaces)) this.take(stored);
   }
 
   /**
    * Applies new changes: reads all nodes and groups again, because they are few, but only the changed namespaces.
-   * Returns the namespaces that another group serves now.
+   * Returns the namespaces that another group serves now, and the patterns that have other homes.
    */
   follow(reader: StateReader, changes: readonly ChangeBatch[]): ReadonlySet<string> {
     const moved = new Set<string>();
@@ -154,33 +218,58 @@ export class Directory {
     for (const { ns, events } of changes) {
       if (ns !== META_NAMESPACES.namespaces) continue;
       for (const { id, object } of events) {
-        if (object === undefined) continue;
-        const before = this.namespacesByName.get(id)?.group ?? this.homeOf(id);
-        if (this.takeNamespace(parseStored(object)).group !== before) moved.add(id);
+        const before = this.routeOf(id);
+        if (object === undefined) this.forgetNamespace(id);
+        else this.take(parseStored(object));
+        if (this.routeOf(id) !== before) moved.add(id);
       }
     }
     return moved;
   }
 
-  private takeNamespace(stored: ReturnType<typeof parseStored>): NamespaceDocument {
-    const document = { ...namespaceDocument(stored), version: commitSeq(stored.commit_seq) };
-    if (document.ns === REMOVALS_MARK) {
-      this.removalsVersion = document.version;
-      return document;
+  private routeOf(name: string): GroupId | string | undefined {
+    return isPattern(name) ? this.patterns.homesOf(prefixOf(name))?.join() : this.groupOf(name);
+  }
+
+  private take(stored: ReturnType<typeof parseStored>): void {
+    const version = commitSeq(stored.commit_seq);
+    if (stored.id === REMOVALS_MARK || stored.id === PINS_MARK) {
+      this.marks.set(stored.id, version);
+    } else if (isPattern(stored.id)) {
+      this.patterns.take({ ...patternDocument(stored), version });
+      this.effective = new WeakMap();
+    } else {
+      this.takeNamespace({ ...namespaceDocument(stored), version });
     }
+  }
+
+  private takeNamespace(document: Versioned<NamespaceDocument>): void {
+    this.forgetNamespace(document.ns);
     this.namespacesByName.set(document.ns, document);
-    this.changes += 1;
+    this.count(document, 1);
     const { movingTo, erasing, scrubbing } = document;
     if (movingTo !== undefined || erasing.length + scrubbing.length > 0) this.unsettledNames.add(document.ns);
-    else this.unsettledNames.delete(document.ns);
     if (document.settings.indexes.length > 0) this.indexedNames.add(document.ns);
-    else this.indexedNames.delete(document.ns);
     const { homeRegion, reads } = document.settings;
     if (reads === 'lease') this.leasedNames.add(document.ns);
-    else this.leasedNames.delete(document.ns);
-    if (homeRegion === undefined) this.homeRegions.delete(document.ns);
-    else this.homeRegions.set(document.ns, homeRegion);
-    return document;
+    if (homeRegion !== undefined) this.homeRegions.set(document.ns, homeRegion);
+  }
+
+  private forgetNamespace(ns: string): void {
+    const document = this.namespacesByName.get(ns);
+    if (document !== undefined) this.count(document, -1);
+    this.namespacesByName.delete(ns);
+    this.unsettledNames.delete(ns);
+    this.indexedNames.delete(ns);
+    this.leasedNames.delete(ns);
+    this.homeRegions.delete(ns);
+    this.changes += 1;
+  }
+
+  private count({ group, movingTo, settings }: NamespaceDocument, by: 1 | -1): void {
+    addTo(this.documentsByGroup, group, by);
+    addTo(this.documentsByGroup, movingTo, by);
+    addTo(this.forksByOrigin, settings.inheritedFrom, by);
   }
 
   private refreshNodesAndGroups(reader: StateReader): void {
@@ -205,6 +294,13 @@ export class Directory {
         [...voters].sort((left, right) => distance(left) - distance(right)),
       );
   }
+}
+
+function addTo<Key>(counts: Map<Key, number>, key: Key | undefined, by: number): void {
+  if (key === undefined) return;
+  const count = (counts.get(key) ?? 0) + by;
+  if (count === 0) counts.delete(key);
+  else counts.set(key, count);
 }
 
 function lowestLevel(nodes: readonly Pick<NodeDocument, 'commandLevel'>[]): number {

@@ -1,4 +1,5 @@
 import {
+  type CommitSeq,
   type GivenUp,
   groupId,
   type GroupId,
@@ -8,6 +9,7 @@ import {
   type NodeName,
   type SearchSettings,
 } from '#contracts';
+import { prefixOf } from '../group/prefix-map';
 import type { PeerAddress } from '../ports';
 import type { FoundingMember } from './identity';
 
@@ -27,8 +29,15 @@ export const META_NAMESPACES = {
  * Id of a document that is stored with those of the namespaces and written again whenever a node is about to be
  * removed. The placement of a namespace depends on the nodes, whose documents are elsewhere. So it is only written if
  * this document has not changed since the nodes were read. Older releases treat it as a namespace without settings.
+ * A placement also depends on patterns, so their changes write this document, too.
  */
 export const REMOVALS_MARK = 'admin://nodes';
+
+/**
+ * A similar document, written with the settings of a namespace that name a region. A pattern is only written if it has
+ * not changed. So of two conflicting pins, the second always finds the first.
+ */
+export const PINS_MARK = 'admin://pins';
 
 /** A node, identified by its member id. Documents are never deleted, so an id is never given out twice. */
 export interface NodeDocument extends PeerAddress {
@@ -97,7 +106,9 @@ export interface NamespaceSettings {
   readonly reads?: 'lease' | undefined;
   /** `protected`: only their routes change runs, and an answer needs the operation `ANSWER`. */
   readonly runs?: 'protected' | undefined;
-  /** Set in a fork: the namespace to which an operator gave these settings. */
+  /** The settings that an operator has set to their default value, which overrides that of a pattern. */
+  readonly explicitDefaults?: readonly ('reads' | 'runs')[] | undefined;
+  /** Set in a fork: the namespace or pattern to which an operator gave these settings. */
   readonly inheritedFrom?: string | undefined;
 }
 
@@ -107,6 +118,8 @@ export interface NamespaceDocument {
   readonly settings: NamespaceSettings;
   /** Whether its settings were removed: the defaults apply again. */
   readonly dropped: boolean;
+  /** The pin of its patterns when it was last placed. Its earlier groups are scrubbed by that, unless it has its own. */
+  readonly patternPin?: readonly string[] | undefined;
   /** The group that serves it. The generation grows with every move, completed or cancelled. */
   readonly group: GroupId;
   readonly generation: number;
@@ -127,6 +140,31 @@ export interface NamespaceDocument {
   readonly confined?: Readonly<Record<number, readonly string[]>> | undefined;
   /** The last restore points that its scrubbings have cost. */
   readonly givenUp?: readonly GivenUp[] | undefined;
+}
+
+/** The settings for all namespaces with a prefix. It is stored with their documents, under the id `<prefix>*`. */
+export interface PatternDocument {
+  readonly prefix: string;
+  readonly settings: NamespaceSettings;
+  /** Whether its settings were deleted. It keeps its homes, which follow the placement of the enclosing patterns. */
+  readonly dropped: boolean;
+  /** Whether its homes or the documents of its namespaces may not match the settings yet. */
+  readonly isPending: boolean;
+  /** The groups that serve its namespaces without a document; `undefined` until it first has a placement. */
+  readonly homes?: readonly GroupId[] | undefined;
+  /** New homes open at this generation, and old ones close at the one before. */
+  readonly generation: number;
+  readonly change?: HomeChange | undefined;
+}
+
+/** The progress of a pattern towards other homes. */
+export interface HomeChange {
+  readonly to: readonly GroupId[];
+  /** The old homes that still have to close the prefix, and the new ones that have to open it afterwards. */
+  readonly closing: readonly GroupId[];
+  readonly opening: readonly GroupId[];
+  /** The highest commit position of the closed homes. */
+  readonly seqFloor: CommitSeq;
 }
 
 /** Requires the members of a group to erase from their disks everything that its log has removed up to this entry. */
@@ -211,7 +249,19 @@ export function namespaceBody(document: NamespaceDocument): string {
     cleared,
     confined: document.confined,
     given_up: document.givenUp,
+    pattern_pin: document.patternPin,
   });
+}
+
+export function patternBody({
+  settings,
+  dropped,
+  isPending,
+  homes,
+  generation,
+  change,
+}: PatternDocument): string {
+  return JSON.stringify({ settings, dropped, pending: isPending, homes, generation, change });
 }
 
 interface StoredObject {
@@ -257,10 +307,10 @@ export function groupDocument({ id, body }: StoredObject): GroupDocument {
 }
 
 export function namespaceDocument({ id, body }: StoredObject): NamespaceDocument {
-  const settings = body['settings'] as NamespaceSettings;
   return {
     ns: id,
-    settings: { ...NO_SETTINGS, ...settings, retention: retentionOf(settings.retention) },
+    settings: settingsOf(body['settings']),
+    patternPin: body['pattern_pin'] as string[] | undefined,
     dropped: body['dropped'] as boolean,
     group: groupId(body['group'] as number),
     generation: body['generation'] as number,
@@ -272,6 +322,23 @@ export function namespaceDocument({ id, body }: StoredObject): NamespaceDocument
     confined: body['confined'] as NamespaceDocument['confined'],
     givenUp: body['given_up'] as GivenUp[] | undefined,
   };
+}
+
+export function patternDocument({ id, body }: StoredObject): PatternDocument {
+  return {
+    prefix: prefixOf(id),
+    settings: settingsOf(body['settings']),
+    dropped: body['dropped'] as boolean,
+    isPending: body['pending'] as boolean,
+    homes: body['homes'] as GroupId[] | undefined,
+    generation: body['generation'] as number,
+    change: body['change'] as HomeChange | undefined,
+  };
+}
+
+function settingsOf(stored: unknown): NamespaceSettings {
+  const settings = stored as NamespaceSettings;
+  return { ...NO_SETTINGS, ...settings, retention: retentionOf(settings.retention) };
 }
 
 function retentionOf(stored: unknown): Retention {

@@ -27,9 +27,9 @@ export function withScrubbing<Document extends NamespaceDocument>(
   document: Document,
   documents: Documents,
 ): Document {
-  const { settings, erasing, scrubbing, movingTo } = document;
-  const { regions: pin, inheritedFrom } = settings;
-  if (pin === undefined || inheritedFrom !== undefined || movingTo !== undefined) return document;
+  const { settings, erasing, scrubbing, movingTo, patternPin } = document;
+  const pin = settings.inheritedFrom === undefined ? pinOf(document) : patternPin;
+  if (pin === undefined || movingTo !== undefined) return document;
   const everywhere = [...documents.nodes.values()].flatMap(({ state, region }) =>
     state === 'removed' ? [] : [region],
   );
@@ -45,10 +45,10 @@ export function withScrubbing<Document extends NamespaceDocument>(
 /** Whether the nodes of a region take part in a scrubbing. An erasure concerns all, a pin those outside of it. */
 export function isScrubbedIn(
   region: string,
-  { settings }: NamespaceDocument,
+  document: NamespaceDocument,
   { keepsBackups }: Scrubbing,
 ): boolean {
-  return keepsBackups === true || settings.regions?.includes(region) === false;
+  return keepsBackups === true || pinOf(document)?.includes(region) === false;
 }
 
 /** Identifies a scrubbing in the status of a node. */
@@ -62,7 +62,7 @@ export function confinedToPin<Document extends NamespaceDocument>(
   group: GroupId,
   documents: Documents,
 ): Document {
-  const pin = document.settings.regions;
+  const pin = pinOf(document);
   const visited = withGroup(document, group);
   if (pin === undefined) return visited;
   const regions = (regionsWithBytes(document, group, documents) ?? pin).filter((region) =>
@@ -94,6 +94,10 @@ export function withoutGroup<Document extends NamespaceDocument>(
 export function joinGivenUp(all: readonly GivenUp[]): readonly GivenUp[] {
   const distinct = new Map(all.map((one) => [JSON.stringify(one), one]));
   return [...distinct.values()].slice(-MOST_GIVEN_UP);
+}
+
+function pinOf({ settings, patternPin }: NamespaceDocument): readonly string[] | undefined {
+  return settings.regions ?? patternPin;
 }
 
 /** Returns `undefined` for any region. */

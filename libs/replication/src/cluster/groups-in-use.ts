@@ -3,11 +3,16 @@ import type { Directory } from './directory';
 import type { GroupDocument } from './documents';
 import { allowedNodes } from './placement';
 
-type Documents = Pick<Directory, 'nodes' | 'namespaces'> & Partial<Pick<Directory, 'homeGroups'>>;
+type Documents = Pick<Directory, 'nodes' | 'namespaces'> &
+  Partial<Pick<Directory, 'homeGroups' | 'patterns' | 'documentCounts'>>;
 
 /** Whether a group serves a namespace, or one is moving to it: losing the group would then lose data. */
-export function isServing(group: GroupId, { namespaces, homeGroups = 1 }: Omit<Documents, 'nodes'>): boolean {
-  if (group === META_GROUP || group <= homeGroups) return true;
+export function isServing(
+  group: GroupId,
+  { namespaces, documentCounts, patterns, homeGroups = 1 }: Omit<Documents, 'nodes'>,
+): boolean {
+  if (group === META_GROUP || group <= homeGroups || patterns?.uses(group)) return true;
+  if (documentCounts !== undefined) return documentCounts.has(group);
   for (const one of namespaces.values()) if (one.group === group || one.movingTo === group) return true;
   return false;
 }
@@ -15,9 +20,9 @@ export function isServing(group: GroupId, { namespaces, homeGroups = 1 }: Omit<D
 /** Whether a group serves no namespace, and may have rows of a move that is under way or was cancelled. */
 export function isOnlyTarget(
   group: GroupId,
-  { namespaces, homeGroups = 1 }: Omit<Documents, 'nodes'>,
+  { namespaces, patterns, homeGroups = 1 }: Omit<Documents, 'nodes'>,
 ): boolean {
-  if (group === META_GROUP || group <= homeGroups) return false;
+  if (group === META_GROUP || group <= homeGroups || patterns?.uses(group)) return false;
   const documents = [...namespaces.values()];
   if (documents.some((document) => document.group === group)) return false;
   return documents.some(({ movingTo, erasing }) => movingTo === group || erasing.includes(group));

@@ -3,9 +3,10 @@ import { noLeader } from '../errors';
 import { DEFAULT_GROUP } from '../group/default-group';
 import type { Driver } from '../group/driver';
 import { whileLeaderless } from '../group/leader-patience';
+import { patternOf } from '../group/prefix-map';
 import type { Forwarding } from '../peers/forwarding';
 import type { Clock } from '../ports';
-import type { Versioned } from './directory';
+import type { Directory, Versioned } from './directory';
 import {
   groupBody,
   type GroupDocument,
@@ -15,10 +16,17 @@ import {
   neverPlaced,
   nodeBody,
   type NodeDocument,
+  patternBody,
+  type PatternDocument,
+  PINS_MARK,
   REMOVALS_MARK,
 } from './documents';
+import { namedRegions } from './effective-settings';
+
+type Operation = WriteCommand['operations'][number];
 
 const TIMEOUT_MS = 5_000;
+const MARK_BODY = namespaceBody({ ...neverPlaced(REMOVALS_MARK, DEFAULT_GROUP), dropped: true });
 
 /**
  * Writes documents of the meta group, from any node, by compare-and-set. While the group elects a leader, a write waits
@@ -65,41 +73,57 @@ export class MetaWriter {
   }
 
   async writeNamespace(namespace: NamespaceDocument | Versioned<NamespaceDocument>): Promise<void> {
-    await this.write({
-      kind: 'write',
-      ns: META_NAMESPACES.namespaces,
-      operations: [document(namespace.ns, namespaceBody(namespace), versionOf(namespace))],
-    });
+    await this.writeSettings([putNamespace(namespace)]);
   }
 
   /**
    * Writes a namespace with the placement that an operator has requested. That was decided from nodes that were read
    * together with this version of {@link REMOVALS_MARK}. Rejects with `precondition_failed` also if a node has started
-   * to leave since then.
+   * to leave since then, or a pattern has changed.
    */
   async placeNamespace(
     namespace: NamespaceDocument | Versioned<NamespaceDocument>,
     removals: CommitSeq | undefined,
   ): Promise<void> {
-    const isUnchanged = removals === undefined ? { ifNoneMatch: true } : { ifMatch: removals };
-    await this.write({
-      kind: 'write',
-      ns: META_NAMESPACES.namespaces,
-      operations: [
-        { op: 'check', id: REMOVALS_MARK, ...isUnchanged },
-        document(namespace.ns, namespaceBody(namespace), versionOf(namespace)),
-      ],
-    });
+    const marks = namedRegions(namespace.settings).length > 0 ? [putMark(PINS_MARK)] : [];
+    await this.writeSettings([unchanged(REMOVALS_MARK, removals), putNamespace(namespace), ...marks]);
+  }
+
+  /** Creates the documents of namespaces, all or none, unless their pattern has changed. */
+  async createNamespaces(
+    namespaces: readonly NamespaceDocument[],
+    { prefix, version }: Versioned<PatternDocument>,
+  ): Promise<void> {
+    await this.writeSettings([unchanged(patternOf(prefix), version), ...namespaces.map(putNamespace)]);
+  }
+
+  /** Records the progress of a pattern. */
+  async writePattern(pattern: Versioned<PatternDocument>): Promise<void> {
+    await this.writeSettings([putPattern(pattern)]);
+  }
+
+  /**
+   * Writes new settings or homes of a pattern, which were decided at these versions of the marks. Rejects placements that
+   * were decided before this and are not written yet.
+   */
+  async placePattern(
+    pattern: PatternDocument | Versioned<PatternDocument>,
+    { removals, pins }: Pick<Directory, 'removals' | 'pins'>,
+  ): Promise<void> {
+    await this.writeSettings([
+      unchanged(PINS_MARK, pins),
+      document(REMOVALS_MARK, MARK_BODY, removals),
+      putPattern(pattern),
+    ]);
   }
 
   /** A node is about to be removed: rejects placements that were decided before this and are not written yet. */
   async markRemoval(): Promise<void> {
-    const bodyJson = namespaceBody({ ...neverPlaced(REMOVALS_MARK, DEFAULT_GROUP), dropped: true });
-    await this.write({
-      kind: 'write',
-      ns: META_NAMESPACES.namespaces,
-      operations: [{ op: 'put', id: REMOVALS_MARK, type: 'object', bodyJson, tags: {}, parents: [] }],
-    });
+    await this.writeSettings([putMark(REMOVALS_MARK)]);
+  }
+
+  private writeSettings(operations: readonly Operation[]): Promise<void> {
+    return this.write({ kind: 'write', ns: META_NAMESPACES.namespaces, operations });
   }
 
   async write(command: WriteCommand): Promise<void> {
@@ -110,13 +134,25 @@ export class MetaWriter {
   }
 }
 
-function document(
-  id: string,
-  bodyJson: string,
-  version: CommitSeq | undefined,
-): WriteCommand['operations'][number] {
+function document(id: string, bodyJson: string, version: CommitSeq | undefined): Operation {
   const condition = version === undefined ? { ifNoneMatch: true } : { ifMatch: version };
   return { op: 'put', id, type: 'object', bodyJson, tags: {}, parents: [], ...condition };
+}
+
+function putNamespace(namespace: NamespaceDocument): Operation {
+  return document(namespace.ns, namespaceBody(namespace), versionOf(namespace));
+}
+
+function putPattern(pattern: PatternDocument): Operation {
+  return document(patternOf(pattern.prefix), patternBody(pattern), versionOf(pattern));
+}
+
+function putMark(id: string): Operation {
+  return { op: 'put', id, type: 'object', bodyJson: MARK_BODY, tags: {}, parents: [] };
+}
+
+function unchanged(id: string, version: CommitSeq | undefined): Operation {
+  return { op: 'check', id, ...(version === undefined ? { ifNoneMatch: true } : { ifMatch: version }) };
 }
 
 function versionOf(document: object): CommitSeq | undefined {

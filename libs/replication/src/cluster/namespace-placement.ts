@@ -1,7 +1,7 @@
 import { META_GROUP, type GroupId } from '#contracts';
 import { DEFAULT_GROUP } from '../group/default-group';
 import type { Directory, Versioned } from './directory';
-import type { GroupDocument, NamespaceSettings } from './documents';
+import { type GroupDocument, type NamespaceSettings, NO_SETTINGS } from './documents';
 import { cannotBegin, hasEnded, wasEnded } from './groups-in-use';
 
 /** Determines the groups that may serve a namespace. */
@@ -30,6 +30,20 @@ export function groupsOfPlacement(
     if (group.group === META_GROUP || !isSamePlacement(group, placement)) return false;
     return !cannotBegin(group, directory.nodes) && !wasEnded(group) && !hasEnded(group, directory);
   });
+}
+
+/** Whether settings ask for the placement that a group has. */
+export function isPlacedBy(
+  settings: NamespaceSettings | undefined,
+  group: GroupId,
+  { groups }: Pick<Directory, 'groups'>,
+): boolean {
+  const defaults = groups.get(DEFAULT_GROUP);
+  return isSamePlacement(groups.get(group), defaults && placementOf(settings ?? NO_SETTINGS, defaults));
+}
+
+export function setsPlacement({ regions, replicas, readReplicas }: NamespaceSettings): boolean {
+  return regions !== undefined || replicas !== undefined || Object.keys(readReplicas).length > 0;
 }
 
 export function isSamePlacement(one: Placement | undefined, other: Placement | undefined): boolean {

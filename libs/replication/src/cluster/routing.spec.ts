@@ -1,5 +1,6 @@
 import type { GroupId } from '#contracts';
 import { NO_SETTINGS, type NamespaceDocument } from './documents';
+import { Patterns } from './patterns';
 import { RouteTable } from './routing';
 
 const NS = 'agent://pinned';
@@ -13,7 +14,8 @@ function isReliable(
   const whole = { ns: NS, settings: NO_SETTINGS, group: DEFAULT, movingTo: undefined, ...document };
   const namespaces = new Map(document === undefined ? [] : [[NS, whole as never]]);
   const documents = { wereCurrent: () => current, areFollowed: () => followed };
-  return new RouteTable({ namespaces } as never, 'eu', documents).knows(NS);
+  const directory = { namespaces, patterns: new Patterns(), settingsOf: () => whole.settings };
+  return new RouteTable(directory as never, 'eu', documents).knows(NS);
 }
 
 const pin = { settings: { ...NO_SETTINGS, regions: ['eu'] } };

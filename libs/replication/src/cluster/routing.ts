@@ -8,7 +8,9 @@ import {
 } from '#contracts';
 import { homeGroupIds, nameInHome } from '../group/default-group';
 import type { Directory } from './directory';
+import type { NamespaceDocument } from './documents';
 import { isGivenUp } from './groups-in-use';
+import { overlaps } from './patterns';
 
 /** Maps namespaces to groups, and decides whether this node may serve them. */
 export interface Routing {
@@ -18,7 +20,7 @@ export interface Routing {
   groupOf(ns: string): GroupId;
   /** Throws `region_not_allowed` unless the region of this node may serve the namespace. */
   refuseOutside(ns: string): void;
-  /** Whether this node's region may serve the namespace: it has no region pin, or one that names the region. */
+  /** Whether this node's region may serve the namespace: see {@link Directory.servingRegions}. */
   mayServe(ns: string): boolean;
   /** Whether `groupOf` is reliable for a namespace: false if this node was away and may lack newer documents. */
   knows(ns: string): boolean;
@@ -38,10 +40,7 @@ export interface Routing {
 /** Routes according to the documents of the meta group. */
 export class RouteTable implements Routing {
   constructor(
-    private readonly directory: Pick<
-      Directory,
-      'namespaces' | 'namespaceChanges' | 'unsettled' | 'homeOf' | 'homeGroups' | 'groups'
-    >,
+    private readonly directory: Directory,
     private readonly region: string,
     private readonly documents: {
       /** Whether this node has had all documents at some time since it started. */
@@ -59,7 +58,13 @@ export class RouteTable implements Routing {
 
   groupsWith(patterns: readonly NamespacePattern[]): ReadonlyMap<GroupId, string> {
     const groups = new Map(homeGroupIds(this.directory.homeGroups).map((home) => [home, nameInHome(home)]));
-    for (const [ns, { group }] of this.directory.namespaces) {
+    for (const { prefix, homes = [] } of this.directory.patterns.values()) {
+      const mayMatch = patterns.some(({ text, isPrefix }) =>
+        isPrefix ? overlaps(text, prefix) : text.startsWith(prefix),
+      );
+      for (const home of mayMatch ? homes : []) if (this.mayReach(home)) groups.set(home, nameInHome(home));
+    }
+    for (const { ns, group } of this.candidates(patterns)) {
       if (groups.has(group) || isGivenUp(group, this.directory)) continue;
       if (matchesPattern(ns, patterns) && this.mayServe(ns)) groups.set(group, ns);
     }
@@ -67,7 +72,7 @@ export class RouteTable implements Routing {
   }
 
   placedIn(group: GroupId, patterns: readonly NamespacePattern[]): readonly string[] {
-    const placed = [...this.directory.namespaces.values()].filter((one) => one.group === group);
+    const placed = [...this.candidates(patterns)].filter((one) => one.group === group);
     return placed
       .map(({ ns }) => ns)
       .filter(
@@ -89,11 +94,11 @@ export class RouteTable implements Routing {
 
   refuseOutside(ns: string): void {
     if (this.mayServe(ns)) return;
-    throw regionNotAllowed(this.region, this.directory.namespaces.get(ns)?.settings.regions ?? []);
+    throw regionNotAllowed(this.region, this.directory.servingRegions(ns) ?? []);
   }
 
   mayServe(ns: string): boolean {
-    return this.directory.namespaces.get(ns)?.settings.regions?.includes(this.region) ?? true;
+    return this.directory.servingRegions(ns)?.includes(this.region) ?? true;
   }
 
   /**
@@ -101,10 +106,24 @@ export class RouteTable implements Routing {
    * set, the document still leads to the old group: a node that was away must not send anything there after the move.
    */
   knows(ns: string): boolean {
-    const document = this.directory.namespaces.get(ns);
+    const { directory } = this;
     const { wereCurrent, areFollowed } = this.documents;
-    if (document?.settings.regions === undefined) return wereCurrent();
-    return document.movingTo === undefined || (wereCurrent() && areFollowed());
+    if (directory.settingsOf(ns)?.regions === undefined) return wereCurrent();
+    if (wereCurrent() && areFollowed()) return true;
+    const isMoving = directory.namespaces.get(ns)?.movingTo !== undefined;
+    return !isMoving && !directory.patterns.pending().some(({ prefix }) => ns.startsWith(prefix));
+  }
+
+  /** Returns the documents that may match. Exact names, as in the token of one tenant, need no search. */
+  private candidates(patterns: readonly NamespacePattern[]): Iterable<NamespaceDocument> {
+    const { namespaces } = this.directory;
+    if (patterns.some(({ isPrefix }) => isPrefix)) return namespaces.values();
+    return patterns.flatMap(({ text }) => namespaces.get(text) ?? []);
+  }
+
+  private mayReach(group: GroupId): boolean {
+    const isAllowed = this.directory.groups.get(group)?.regions?.includes(this.region) ?? true;
+    return isAllowed && !isGivenUp(group, this.directory);
   }
 }
 

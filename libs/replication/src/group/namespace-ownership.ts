@@ -1,20 +1,24 @@
 import { type GroupId, META_GROUP, type OwnershipState } from '#contracts';
 import { type Ownership, readNamespace, type StateReader } from '#state-machine';
 import { homeOf } from './default-group';
+import { type HomeRule, homeRulesOf, isHomeBy } from './home-rules';
+import type { PrefixMap } from './prefix-map';
 
 /**
  * The namespaces that a replica's group serves, according to the applied entries.
  *
- * A namespace without an entry here is served by its home group only.
+ * A namespace without an entry here is served by its home group only: see {@link HomeRule}.
  */
 export class NamespaceOwnership {
   private unserved: Set<string>;
+  private homeRules: PrefixMap<HomeRule>;
 
   constructor(
     private readonly group: GroupId,
     private applied: ReadonlyMap<string, Ownership>,
     private readonly homeGroups = 1,
   ) {
+    this.homeRules = homeRulesOf(applied);
     this.unserved = unservedOf(applied);
   }
 
@@ -48,13 +52,27 @@ export class NamespaceOwnership {
   /** Replaces the states by those that the replica has applied. */
   replace(applied: ReadonlyMap<string, Ownership>): void {
     this.applied = applied;
+    this.homeRules = homeRulesOf(applied);
     this.unserved = unservedOf(applied);
   }
 
   stateOf(ns: string): OwnershipState {
     const known = this.applied.get(ns);
     if (known !== undefined) return known.state;
-    return this.group === homeOf(ns, this.homeGroups) || this.group === META_GROUP ? 'owned' : 'released';
+    return this.isHomeOf(ns) ? 'owned' : 'released';
+  }
+
+  /** Whether the group serves a namespace for which it has no recorded state. */
+  isHomeOf(ns: string): boolean {
+    const rule = this.homeRules.longest(ns);
+    if (rule !== undefined) return isHomeBy(rule, ns);
+    return this.group === homeOf(ns, this.homeGroups) || this.group === META_GROUP;
+  }
+
+  /** Whether an entry has released a namespace, by its name or by a prefix. */
+  hasReleased(ns: string): boolean {
+    const isRecorded = this.applied.has(ns) || this.homeRules.longest(ns) !== undefined;
+    return isRecorded && this.stateOf(ns) === 'released';
   }
 }
 

@@ -13,8 +13,10 @@ import type { StateReader } from '#state-machine';
 import { clockNotSet, moved } from '../errors';
 import type { LogStore } from '../ports';
 import { encodeWithinLimit, growsData, refuseUnsupported, ruleOf, setsTtl } from './command-rules';
+import { subjectOfRow } from './home-rules';
 import type { LogTime, NodeTime } from './log-time';
 import type { NamespaceOwnership } from './namespace-ownership';
+import { isPattern, prefixOf } from './prefix-map';
 import { Unreadable } from './state-corruption';
 import type { WriteTracer } from './write-tracer';
 
@@ -105,7 +107,16 @@ export class Proposals {
    */
   accepts(ns: string): boolean {
     const { isReadyLeader, ownership } = this.options.replica;
-    return isReadyLeader && ownership.stateOf(ns) === 'owned' && !this.leaving.has(ns);
+    return isReadyLeader && ownership.stateOf(ns) === 'owned' && !this.isLeaving(ns);
+  }
+
+  /** The release of a prefix concerns the namespaces that have no state of their own. */
+  private isLeaving(ns: string): boolean {
+    const { leaving } = this;
+    if (leaving.size === 0) return false;
+    if (leaving.has(ns)) return true;
+    if (this.options.replica.ownership.get(ns) !== undefined) return false;
+    return [...leaving.keys()].some((name) => isPattern(name) && ns.startsWith(prefixOf(name)));
   }
 
   /** Changes that were proposed in an earlier term are in the next leader's log, or lost. */
@@ -196,7 +207,8 @@ export class Proposals {
 
   /** A change of this generation was applied or rejected, so older ones no longer matter. */
   private settle(ns: string, generation: number): void {
-    if ((this.leaving.get(ns) ?? generation) <= generation) this.leaving.delete(ns);
+    const name = subjectOfRow(ns);
+    if ((this.leaving.get(name) ?? generation) <= generation) this.leaving.delete(name);
   }
 }
 

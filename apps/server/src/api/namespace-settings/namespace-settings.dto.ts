@@ -148,6 +148,14 @@ export class NamespaceSettingsDto {
   search?: SearchSettingsDto | null;
 }
 
+export class DeleteSettingsParameters {
+  @OptionalField(oneOf(['true', 'false']), {
+    description: 'true: delete a pattern even if its data then moves to further regions',
+    example: 'false',
+  })
+  confirm?: 'true' | 'false';
+}
+
 /** Describes why the regions of a pin are invalid; `undefined` if they are valid. */
 function regionsError(value: unknown): string | undefined {
   if (!Array.isArray(value)) return 'must be a list of regions, or null to allow any';

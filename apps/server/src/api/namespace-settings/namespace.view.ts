@@ -2,9 +2,9 @@ import { ApiProperty } from '@nestjs/swagger';
 import { DiskShortageView } from '../erasures/disk-shortage.view';
 import { SearchSettingsDto } from '../search/search-settings.dto';
 import { GivenUpView } from '../snapshots/snapshots-given-up.view';
-import { QuotaDto } from './namespace-settings.dto';
+import { NamespaceSettingsDto, QuotaDto } from './namespace-settings.dto';
 
-/** A configured namespace. `null` means that the default applies. */
+/** A configured namespace or pattern. `null` means that the setting of an enclosing pattern applies, or the default. */
 export class NamespaceView {
   @ApiProperty({ example: 'agent://demo' })
   ns!: string;
@@ -23,17 +23,17 @@ export class NamespaceView {
 
   @ApiProperty({
     required: false,
-    enum: ['lease'],
+    enum: ['lease', 'quorum'],
     example: 'lease',
-    description: 'Absent if a quorum confirms reads',
+    description: 'quorum is only shown below a pattern',
   })
   reads?: string;
 
   @ApiProperty({
     required: false,
-    enum: ['protected'],
+    enum: ['protected', 'open'],
     example: 'protected',
-    description: 'Absent if any writer can change runs',
+    description: 'open is only shown below a pattern',
   })
   runs?: string;
 
@@ -92,8 +92,37 @@ export class NamespaceView {
   @ApiProperty({ required: false, type: SearchSettingsDto, description: 'Searchable fields, if set' })
   search?: SearchSettingsDto;
 
-  @ApiProperty({ type: 'integer', example: 2, description: 'The group that serves it' })
+  @ApiProperty({
+    required: false,
+    type: NamespaceSettingsDto,
+    description: 'Only below a pattern: its own settings, completed by those of the enclosing patterns',
+  })
+  effective?: NamespaceSettingsDto;
+
+  @ApiProperty({
+    type: [String],
+    nullable: true,
+    example: null,
+    description:
+      'The regions that may store its data and history once these settings are deleted; null: any region',
+  })
+  regions_after_delete!: readonly string[] | null;
+
+  @ApiProperty({
+    type: 'integer',
+    example: 2,
+    description: 'The group that serves it; of a pattern, the first of group_ids',
+  })
   group_id!: number;
+
+  @ApiProperty({
+    required: false,
+    type: 'integer',
+    isArray: true,
+    example: [2, 3],
+    description: 'Only of a pattern: the groups over which its new namespaces are spread',
+  })
+  group_ids?: readonly number[];
 
   @ApiProperty({
     type: 'integer',

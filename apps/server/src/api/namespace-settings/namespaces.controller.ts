@@ -5,7 +5,7 @@ import { pathParameter } from '../../http/identifiers';
 import type { HttpRequest } from '../../pipeline';
 import { Route } from '../openapi';
 import { SearchSettingsDto } from '../search/search-settings.dto';
-import { NamespaceSettingsDto } from './namespace-settings.dto';
+import { DeleteSettingsParameters, NamespaceSettingsDto } from './namespace-settings.dto';
 import { NamespaceView } from './namespace.view';
 import { NamespacesService } from './namespaces.service';
 
@@ -16,7 +16,7 @@ export class NamespacesController {
 
   @Route('GET /admin/namespaces', {
     capability: 'ADMIN',
-    summary: 'List the configured namespaces by name',
+    summary: 'List the configured namespaces and patterns by name',
     response: NamespaceView,
     isArray: true,
   })
@@ -26,7 +26,7 @@ export class NamespacesController {
 
   @Route('GET /admin/namespaces/:ns', {
     capability: 'ADMIN',
-    summary: 'Get the settings and the placement of a namespace',
+    summary: 'Get the settings and the placement of a namespace or a pattern',
     response: NamespaceView,
     errors: ['not_found'],
   })
@@ -38,7 +38,7 @@ export class NamespacesController {
     capability: 'ADMIN',
     body: NamespaceSettingsDto,
     summary:
-      'Replace the settings of a namespace: region pin, replicas, limits, retention, indexes and search. Omitted settings return to their defaults. Existing data moves to the new placement',
+      'Replace the settings of a namespace, or of a pattern such as t/eu/*: region pin, replicas, limits, retention, indexes and search. Omitted settings return to their defaults. Existing data moves to the new placement',
     response: NamespaceView,
     errors: ['conflict', 'not_ready'],
   })
@@ -59,12 +59,14 @@ export class NamespacesController {
 
   @Route('DELETE /admin/namespaces/:ns', {
     capability: 'ADMIN',
-    summary: 'Delete the settings of a namespace; its data moves to the default placement',
+    query: DeleteSettingsParameters,
+    summary:
+      'Delete the settings of a namespace or a pattern; its data moves to the placement of the enclosing patterns, or the default one',
     status: 204,
     errors: ['not_found', 'conflict'],
   })
-  async remove(request: HttpRequest, reply: FastifyReply): Promise<void> {
-    await this.namespaces.remove(pathParameter(request.params, 'ns'));
+  async remove(request: HttpRequest<unknown, DeleteSettingsParameters>, reply: FastifyReply): Promise<void> {
+    await this.namespaces.remove(pathParameter(request.params, 'ns'), request.query.confirm === 'true');
     reply.code(204).send();
   }
 }

@@ -1,6 +1,12 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { META_GROUP, StateError } from '#contracts';
-import type { Engine, NamespaceView as EngineView, NamespaceSettings } from '#replication';
+import {
+  type Engine,
+  isPattern,
+  type NamespaceView as EngineView,
+  type NamespaceSettings,
+  prefixOf,
+} from '#replication';
 import { isSamePath, parseSingularPath, type SingularPath } from '#state-machine';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField, invalidFields } from '../../http/errors';
@@ -13,6 +19,7 @@ import type { NamespaceSettingsDto } from './namespace-settings.dto';
 import type { NamespaceView } from './namespace.view';
 
 const INDEXES_TIMEOUT_MS = 2_000;
+const DEFAULTS = { reads: 'quorum', runs: 'open' } as const;
 
 /** Handles the operator's requests about namespaces. */
 @Injectable()
@@ -36,7 +43,7 @@ export class NamespacesService {
   }
 
   async get(ns: string): Promise<NamespaceView> {
-    const found = await this.engine.namespaces.get(checkNamespace(ns));
+    const found = await this.engine.namespaces.get(checkName(ns));
     if (found === undefined) throw notConfigured();
     return this.responseOf(found);
   }
@@ -48,17 +55,15 @@ export class NamespacesService {
         'max_bytes',
         `must be at most ${maxBodyBytes}, the MAX_BODY_BYTES of this node; to allow larger bodies, raise that on every node first`,
       );
-    return this.responseOf(await this.engine.namespaces.set(checkNamespace(ns), settingsOf(settings)));
+    return this.responseOf(await this.engine.namespaces.set(checkName(ns), settingsOf(settings)));
   }
 
   async setSearch(ns: string, search: SearchSettingsDto): Promise<NamespaceView> {
-    return this.responseOf(
-      await this.engine.namespaces.setSearch(checkNamespace(ns), searchSettingsOf(search)),
-    );
+    return this.responseOf(await this.engine.namespaces.setSearch(checkName(ns), searchSettingsOf(search)));
   }
 
-  async remove(ns: string): Promise<void> {
-    if (!(await this.engine.namespaces.remove(checkNamespace(ns)))) throw notConfigured();
+  async remove(ns: string, isConfirmed: boolean): Promise<void> {
+    if (!(await this.engine.namespaces.remove(checkName(ns), { isConfirmed }))) throw notConfigured();
   }
 
   private async responseOf(view: EngineView): Promise<NamespaceView> {
@@ -72,20 +77,28 @@ export class NamespacesService {
   }
 
   /** Returns the configured indexes that the serving group has not finished building; `null` if unknown. */
-  private async building({ ns, settings }: EngineView): Promise<readonly string[] | null> {
-    if (settings.indexes.length === 0) return [];
+  private async building({ ns, effective }: EngineView): Promise<readonly string[] | null> {
+    const indexes = effective?.indexes ?? [];
+    if (indexes.length === 0) return [];
+    if (isPattern(ns)) return null;
     try {
       const { outcome } = await this.engine.read(
         { kind: 'indexes', ns },
         { consistency: { kind: 'linearizable' }, timeoutMs: INDEXES_TIMEOUT_MS },
       );
-      return outcome.kind === 'indexes' ? notAmong(settings.indexes, outcome.ready) : null;
+      return outcome.kind === 'indexes' ? notAmong(indexes, outcome.ready) : null;
     } catch (error) {
       // The namespace may be pinned to other regions or have no leader. Its settings are still available.
       if (error instanceof StateError) return null;
       throw error;
     }
   }
+}
+
+/** Validates the name of a namespace, or a pattern. */
+function checkName(name: string): string {
+  if (name !== '*') checkNamespace(isPattern(name) ? prefixOf(name) : name);
+  return name;
 }
 
 /** Converts validated settings for the engine; absent and `null` fields become undefined. */
@@ -104,11 +117,13 @@ function settingsOf(fields: NamespaceSettingsDto): NamespaceSettings {
   if (homeRegion !== undefined && regions?.includes(homeRegion) === false)
     throw invalidField('home_region', 'is not in regions; add the region there or choose one of them');
   const limits = Object.entries(fields.quota ?? {}).filter(([, limit]) => limit !== null);
+  const explicitDefaults = (['reads', 'runs'] as const).filter((name) => fields[name] === DEFAULTS[name]);
   return {
     regions,
     homeRegion,
     reads: fields.reads === 'lease' ? 'lease' : undefined,
     runs: fields.runs === 'protected' ? 'protected' : undefined,
+    explicitDefaults: explicitDefaults.length > 0 ? explicitDefaults : undefined,
     replicas: fields.replicas ?? undefined,
     readReplicas,
     maxQps: fields.max_qps ?? undefined,
@@ -138,17 +153,13 @@ function notAmong(paths: readonly string[], others: readonly string[]): readonly
   });
 }
 
-function viewOf(
-  { ns, settings, group, movingTo, isErasing, replicas, givenUp }: EngineView,
-  building: readonly string[] | null,
-): NamespaceView {
+function fieldsOf(settings: NamespaceSettings, defaultReplicas: number) {
   return {
-    ns,
     regions: settings.regions ?? null,
     home_region: settings.homeRegion,
     reads: settings.reads,
     runs: settings.runs,
-    replicas: settings.replicas ?? replicas.wanted,
+    replicas: settings.replicas ?? defaultReplicas,
     read_replicas: settings.readReplicas,
     max_qps: settings.maxQps ?? null,
     max_bytes: settings.maxBytes ?? null,
@@ -158,11 +169,24 @@ function viewOf(
     history_retention_bytes: settings.historyBytes ?? null,
     history_retention_commits: settings.retention.commits ?? null,
     indexes: settings.indexes,
-    indexes_building: building,
     search: settings.search,
-    group_id: group,
+  };
+}
+
+function viewOf(view: EngineView, building: readonly string[] | null): NamespaceView {
+  const { ns, settings, enclosing, effective, movingTo, isMoving, isErasing, replicas, givenUp } = view;
+  const overrides = (enclosing && settings.explicitDefaults) ?? [];
+  return {
+    ns,
+    ...fieldsOf(settings, replicas.wanted),
+    ...Object.fromEntries(overrides.map((name) => [name, DEFAULTS[name]])),
+    indexes_building: building,
+    effective: enclosing && effective && fieldsOf(effective, replicas.wanted),
+    regions_after_delete: enclosing?.regions ?? null,
+    group_id: view.group,
+    group_ids: view.homes,
     moving_to_group_id: movingTo ?? null,
-    state: movingTo !== undefined ? 'moving' : isErasing ? 'erasing' : 'active',
+    state: isMoving ? 'moving' : isErasing ? 'erasing' : 'active',
     under_replicated: replicas.placed < replicas.wanted,
     restore_points_given_up: givenUp && givenUpViews(givenUp),
   };
@@ -184,6 +208,6 @@ function nameMetaGroup(error: unknown): never {
 function notConfigured(): StateError {
   return new StateError(
     'not_found',
-    'This namespace has no settings and uses the defaults. Set them with PUT.',
+    'This namespace has no settings of its own, and uses those of its patterns or the defaults. Set them with PUT.',
   );
 }

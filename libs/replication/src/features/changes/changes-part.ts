@@ -2,6 +2,7 @@ import { META_GROUP } from '#contracts';
 import { WatchHub, type WatchLimits, type WatchObserver } from '#watch';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import { isPattern, prefixOf } from '../../group/prefix-map';
 import type { WatchBus } from './watch-bus';
 import { WatchedHistory } from './watched-history';
 import { Watches } from './watches';
@@ -53,15 +54,19 @@ export function changesPart(
     replicaGone: (group) => history.gone(group),
     // The history of a namespace that its group has released continues elsewhere.
     ownershipChanged: ({ group, ownership }) =>
-      hub.endNamespaces(
-        (ns) => ownership.get(ns)?.state === 'released' && routing.groupOf(ns) === group,
-        'region_changed',
-      ),
+      hub.endNamespaces((ns) => ownership.hasReleased(ns) && routing.groupOf(ns) === group, 'region_changed'),
     directoryChanged: ({ rerouted }) => {
-      for (const ns of rerouted) hub.endNamespace(ns, 'region_changed');
+      for (const name of rerouted) {
+        if (isPattern(name)) hub.endNamespaces((ns) => isRoutedBy(name, ns, context), 'region_changed');
+        else hub.endNamespace(name, 'region_changed');
+      }
       hub.endNamespaces((ns) => !routing.mayServe(ns), 'region_changed');
     },
     // Watches work without the bus, so a node is ready without it too.
     readiness: () => (bus === undefined ? [] : [{ name: 'nats', ok: true, detail: bus.state }]),
   };
+}
+
+function isRoutedBy(pattern: string, ns: string, { directory }: NodeContext): boolean {
+  return !directory.namespaces.has(ns) && directory.patterns.homePatternOf(ns)?.prefix === prefixOf(pattern);
 }

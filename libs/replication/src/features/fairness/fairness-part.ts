@@ -40,7 +40,7 @@ export function fairnessPart(
     },
     status: () => {
       // A status reaches every region, and a subject may name a person.
-      const isPinned = (ns: string): boolean => directory.namespaces.get(ns)?.settings.regions !== undefined;
+      const isPinned = (ns: string): boolean => directory.settingsOf(ns)?.regions !== undefined;
       const callers = heavyCallers
         .report()
         .map((one) => (isPinned(one.ns) ? { ...one, subject: undefined } : one));

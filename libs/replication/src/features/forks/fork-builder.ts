@@ -97,14 +97,13 @@ export class ForkBuilder {
     finish: { readonly request: string; readonly replacedSeq: number },
   ): Promise<NamespaceOrigin> {
     const { namespaces } = this.options;
-    const configured = await namespaces.get(source.ns);
-    if (configured) {
-      const settings = inheritedSettings(
-        configured.settings,
-        (await namespaces.get(to))?.settings,
-        this.options,
-      );
-      await namespaces.inherit(to, { ...configured, settings });
+    const origin = await namespaces.describe(source.ns);
+    if (origin.effective) {
+      const target = await namespaces.describe(to);
+      // The origin's pin may narrow the one that the target has from a pattern.
+      const current = target.effective && { ...target.effective, regions: target.settings.regions };
+      const settings = inheritedSettings(origin.effective, current, this.options);
+      await namespaces.inherit(to, { ...origin, settings });
     }
     await refuseLeavingPin(namespaces, source.ns, to);
     // Before the first read, so that the receipt of a concurrent erasure names the fork.
@@ -114,7 +113,7 @@ export class ForkBuilder {
     const { number } = resultOf('draft', await this.step(to, { action: 'begin', id, source, indexes }));
     const draft = { number, id };
     try {
-      await this.fill(draft, { source, to, regions: configured?.settings.regions });
+      await this.fill(draft, { source, to, regions: origin.effective?.regions });
       const last = { action: 'finish', draft, keepsRecords: true, ...finish } as const;
       return resultOf('forked', await this.step(to, last)).origin;
     } catch (error) {

@@ -7,13 +7,12 @@ export async function refuseLeavingPin(
   from: string,
   to: string,
 ): Promise<void> {
-  const allowed = (await namespaces.get(from))?.settings.regions;
+  const allowed = (await namespaces.describe(from)).effective?.regions;
   if (allowed === undefined) return;
-  const target = await namespaces.get(to);
-  if (target?.settings.regions?.every((region) => allowed.includes(region)) !== true) {
+  const target = await namespaces.describe(to);
+  if (target.effective?.regions?.every((region) => allowed.includes(region)) !== true) {
     const detail = `${from} is pinned to regions, and ${to} may be stored elsewhere. Ask an operator to pin both alike.`;
     throw new StateError('region_not_allowed', detail, { allowed_regions: allowed });
   }
-  if (target.movingTo !== undefined)
-    throw new StateError('not_ready', `${to} is being moved; try again shortly.`);
+  if (target.isMoving) throw new StateError('not_ready', `${to} is being moved; try again shortly.`);
 }

@@ -15,23 +15,26 @@ import {
   type GroupDocument,
   type NamespaceDocument,
   type NamespaceSettings,
-  neverPlaced,
   NO_SETTINGS,
 } from '../../cluster/documents';
 import { withScrubbing } from '../../cluster/earlier-groups';
+import { effectiveSettings } from '../../cluster/effective-settings';
 import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times';
 import { cannotBegin, isGivenUp, isServing, wasEnded } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
-import { groupsOfPlacement, nextGroup, type Placement, placementOf } from '../../cluster/namespace-placement';
-import { allowedNodes, planReadReplicas, planVoters } from '../../cluster/placement';
+import { groupsOfPlacement, isPlacedBy, placementOf } from '../../cluster/namespace-placement';
+import { PATTERNS_LEVEL } from '../../cluster/patterns';
 import type { Routing } from '../../cluster/routing';
-import { onePerNode } from '../../cluster/shards';
 import { noLeader, upgradePending } from '../../errors';
 import { DEFAULT_GROUP, hashOf } from '../../group/default-group';
+import { isPattern, patternOf, prefixOf } from '../../group/prefix-map';
 import type { Clock, Network } from '../../ports';
 import { REGIONS_LEVEL, SCALING_LEVEL } from '../../protocol/levels';
 import type { NamespaceMover } from '../moves/namespace-mover';
 import type { NamespaceOperations, NamespaceView } from './namespace-operations';
+import { namespaceView, patternView } from './namespace-views';
+import { newGroup } from './new-group';
+import { beyondPatterns, refuseConflictingPins, refuseLiftingPin } from './pattern-rules';
 
 export interface NamespaceAdminOptions extends GroupTimes {
   readonly member: MemberId;
@@ -50,12 +53,19 @@ const LOOK_AGAIN_MS = 20;
 /** Other requests may write the same documents; each attempt starts from their newest versions. */
 const ATTEMPTS = 10;
 
-/** Operators' requests about namespaces. They work on every node: documents are compared-and-set. */
+/** Returns the next settings of a namespace or a pattern; `undefined` for none. Each attempt calls it again. */
+type Wanted = () => NamespaceSettings | undefined;
+
+/** Operators' requests about namespaces and patterns. They work on every node: documents are compared-and-set. */
 export class NamespaceAdmin implements NamespaceOperations {
   constructor(private readonly options: NamespaceAdminOptions) {}
 
   settings(ns: string): NamespaceSettings | undefined {
-    return this.options.directory.namespaces.get(ns)?.settings;
+    return this.options.directory.settingsOf(ns);
+  }
+
+  servingRegions(ns: string): readonly string[] | undefined {
+    return this.options.directory.servingRegions(ns);
   }
 
   *searchable(): Iterable<string> {
@@ -76,56 +86,68 @@ export class NamespaceAdmin implements NamespaceOperations {
   }
 
   async list(): Promise<readonly NamespaceView[]> {
-    await this.options.writer.refreshed();
-    return [...this.options.directory.namespaces.values()]
-      .filter(({ dropped }) => !dropped)
-      .sort((left, right) => (left.ns < right.ns ? -1 : 1))
-      .map((document) => this.view(document));
+    const { directory, writer } = this.options;
+    await writer.refreshed();
+    const patterns = [...directory.patterns.values()].map(({ prefix }) => patternOf(prefix));
+    return [...patterns, ...directory.namespaces.keys()]
+      .filter((name) => this.ownSettings(name) !== undefined)
+      .sort()
+      .map((name) => this.view(name));
   }
 
   async get(ns: string): Promise<NamespaceView | undefined> {
     await this.options.writer.refreshed();
-    const document = this.options.directory.namespaces.get(ns);
-    return document === undefined || document.dropped ? undefined : this.view(document);
+    return this.ownSettings(ns) && this.view(ns);
   }
 
-  async set(ns: string, settings: NamespaceSettings): Promise<NamespaceView> {
-    return this.view(await this.change(ns, () => settings, false));
+  async describe(ns: string): Promise<NamespaceView> {
+    await this.options.writer.refreshed();
+    return this.view(ns);
   }
 
-  async setSearch(ns: string, search: SearchSettings): Promise<NamespaceView> {
-    return this.view(await this.change(ns, () => ({ ...(this.settings(ns) ?? NO_SETTINGS), search }), false));
+  set(ns: string, settings: NamespaceSettings): Promise<NamespaceView> {
+    return this.change(ns, () => settings);
+  }
+
+  setSearch(ns: string, search: SearchSettings): Promise<NamespaceView> {
+    return this.change(ns, () => ({ ...(this.ownSettings(ns) ?? NO_SETTINGS), search }));
   }
 
   async inherit(ns: string, origin: NamespaceView): Promise<NamespaceView> {
-    const own = await this.get(ns);
-    const wanted = (): NamespaceSettings => this.inherited(ns, origin);
-    if (own && own.movingTo === undefined && JSON.stringify(own.settings) === JSON.stringify(wanted()))
-      return own;
-    return this.view(await this.change(ns, wanted, false));
+    const target = await this.describe(ns);
+    const wanted: Wanted = () => this.inherited(ns, origin);
+    const isUnchanged = JSON.stringify(this.ownSettings(ns)) === JSON.stringify(wanted());
+    return isUnchanged && !target.isMoving ? target : this.change(ns, wanted);
   }
 
-  private inherited(ns: string, origin: NamespaceView): NamespaceSettings {
-    const { namespaces } = this.options.directory;
-    const document = namespaces.get(ns);
-    const own = document?.dropped === false ? document.settings : undefined;
+  private inherited(ns: string, origin: NamespaceView): NamespaceSettings | undefined {
+    const { directory } = this.options;
+    const { patterns } = directory;
+    const own = this.ownSettings(ns);
     const isOtherPin = own?.regions !== undefined && own.regions.join() !== origin.settings.regions?.join();
     if (own && (own.inheritedFrom === undefined || isOtherPin)) return own;
-    const { inheritedFrom = origin.ns } = origin.settings;
-    const others = [...namespaces.values()].filter(
-      (one) => one.ns !== ns && one.settings.inheritedFrom === inheritedFrom,
-    );
-    if (others.length < LIMITS.inheritingForks || own?.inheritedFrom === inheritedFrom)
-      return { ...origin.settings, inheritedFrom };
+    const settings = beyondPatterns(origin.settings, patterns.settingsOf(ns));
+    if (settings === undefined) return undefined;
+    // Clients can create any number of origins below a pattern, so these share one limit.
+    const pattern = this.ownSettings(origin.ns) ? undefined : patterns.matching(origin.ns);
+    const { inheritedFrom = pattern ? patternOf(pattern.prefix) : origin.ns } = origin.settings;
+    if (
+      directory.inheritingForks(inheritedFrom) < LIMITS.inheritingForks ||
+      own?.inheritedFrom === inheritedFrom
+    )
+      return { ...settings, inheritedFrom };
     throw new StateError(
       'conflict',
       `${LIMITS.inheritingForks} forks have inherited these settings. Delete the data of an earlier fork and reuse its name, or ask an operator to remove its settings.`,
     );
   }
 
-  async remove(ns: string): Promise<boolean> {
+  async remove(ns: string, { isConfirmed = false } = {}): Promise<boolean> {
     if ((await this.get(ns)) === undefined) return false;
-    await this.change(ns, () => NO_SETTINGS, true);
+    await this.change(ns, () => {
+      if (isPattern(ns) && !isConfirmed) refuseLiftingPin(prefixOf(ns), this.options.directory.patterns);
+      return undefined;
+    });
     return true;
   }
 
@@ -136,7 +158,8 @@ export class NamespaceAdmin implements NamespaceOperations {
     const defaults = await this.defaults();
     const { removals } = directory;
     const { settings, dropped } = this.documentOf(ns);
-    const groups = groupsOfPlacement(placementOf(settings, defaults), directory).map(({ group }) => group);
+    const placement = placementOf(this.settings(ns) ?? NO_SETTINGS, defaults);
+    const groups = groupsOfPlacement(placement, directory).map(({ group }) => group);
     if (!groups.includes(to)) {
       const detail = `Group ${to} is not in the placement of the namespace. Choose one of: ${groups.join(', ')}.`;
       throw new StateError('invalid_request', detail);
@@ -152,51 +175,55 @@ export class NamespaceAdmin implements NamespaceOperations {
 
   /** Adds another group to the placement of a group, and returns its id. */
   async addSibling({ regions, replicas, readReplicas, retention }: GroupDocument): Promise<GroupId> {
-    const document = this.newGroup({ regions, replicas, readReplicas, retention });
+    const document = newGroup({ regions, replicas, readReplicas, retention }, this.options);
     await this.options.writer.writeGroup(document);
     return document.group;
   }
 
   private documentOf(ns: string): NamespaceDocument {
     const { directory } = this.options;
-    return directory.namespaces.get(ns) ?? { ...neverPlaced(ns, directory.homeOf(ns)), dropped: true };
+    return directory.namespaces.get(ns) ?? directory.firstDocument(ns);
   }
 
-  /** Assigns another group to a namespace whose target group will never start. */
+  private ownSettings(name: string): NamespaceSettings | undefined {
+    const { namespaces, patterns } = this.options.directory;
+    const document = isPattern(name) ? patterns.get(prefixOf(name)) : namespaces.get(name);
+    return document?.dropped === false ? document.settings : undefined;
+  }
+
+  /** Assigns another group to a namespace whose patterns have changed, or whose target group will never start. */
   async placeAgain(ns: string): Promise<void> {
-    const document = this.options.directory.namespaces.get(ns);
-    if (document !== undefined) await this.decide(ns, () => document.settings, document.dropped);
+    if (this.options.directory.namespaces.has(ns)) await this.decide(ns, () => this.ownSettings(ns));
   }
 
-  private async change(
-    ns: string,
-    wanted: () => NamespaceSettings,
-    dropped: boolean,
-  ): Promise<Versioned<NamespaceDocument>> {
-    await this.decide(ns, wanted, dropped);
-    return this.settled(ns);
+  /** Resolves once the data is in its placement and all live nodes have the settings, or after a timeout. */
+  private async change(name: string, wanted: Wanted): Promise<NamespaceView> {
+    await this.waitWhile(() => !isPattern(name) && this.awaitsHome(name));
+    await this.decide(name, wanted);
+    await this.options.writer.refreshed();
+    await this.waitWhile(() => this.view(name).isMoving);
+    await this.knownToAll();
+    return this.view(name);
   }
 
-  /** Writes the settings of a namespace, and its group. Each attempt calls `wanted` with the newest documents. */
-  private async decide(ns: string, wanted: () => NamespaceSettings, dropped: boolean): Promise<void> {
-    refuseReserved(ns);
+  /** Writes the settings of a namespace or a pattern. */
+  private async decide(name: string, wanted: Wanted): Promise<void> {
+    refuseReserved(name);
     for (let attempt = 1; ; attempt++) {
       await this.options.writer.refreshed();
       const defaults = await this.defaults();
-      const { removals } = this.options.directory;
-      const settings = wanted();
-      this.refuseUnknownRegions(settings, this.settings(ns));
-      if (
-        (settings.homeRegion ?? settings.reads) !== undefined &&
-        this.options.directory.commandLevel < REGIONS_LEVEL
-      )
-        throw upgradePending();
-      if (settings.runs !== undefined && this.options.directory.commandLevel < RUNS_LEVEL)
-        throw upgradePending();
+      const own = wanted();
+      const settings = own ?? NO_SETTINGS;
+      const dropped = own === undefined;
+      this.refuseUnsupported(name, settings);
+      this.refuseUnknownRegions(settings, this.ownSettings(name));
+      refuseConflictingPins(name, settings, this.options.directory);
       try {
-        const group = await this.groupFor(ns, settings, defaults);
+        if (isPattern(name)) return await this.writePattern(prefixOf(name), settings, dropped);
+        const { removals } = this.options.directory;
+        const group = await this.groupFor(name, settings, defaults);
         if (group !== undefined) {
-          const document = await this.next(ns, settings, { group, dropped });
+          const document = await this.next(name, settings, { group, dropped });
           return await this.options.writer.placeNamespace(document, removals);
         }
       } catch (error) {
@@ -208,13 +235,41 @@ export class NamespaceAdmin implements NamespaceOperations {
     }
   }
 
+  private refuseUnsupported(name: string, { homeRegion, reads, runs }: NamespaceSettings): void {
+    const { commandLevel } = this.options.directory;
+    if ((homeRegion ?? reads) !== undefined && commandLevel < REGIONS_LEVEL) throw upgradePending();
+    if (runs !== undefined && commandLevel < RUNS_LEVEL) throw upgradePending();
+    if (isPattern(name) && commandLevel < PATTERNS_LEVEL) throw upgradePending();
+  }
+
+  /** The leader of the meta group takes all further steps: see `PatternReconciler`. */
+  private writePattern(prefix: string, settings: NamespaceSettings, dropped: boolean): Promise<void> {
+    const { directory, writer } = this.options;
+    const { patterns } = directory;
+    const effective = effectiveSettings(settings, patterns.settingsAbove(prefix));
+    const lost = patterns.homesOf(prefix)?.find((group) => isGivenUp(group, directory));
+    if (lost !== undefined && !isPlacedBy(effective, lost, directory)) throw givenUp(lost);
+    const known = patterns.get(prefix) ?? { prefix, generation: 0 };
+    return writer.placePattern({ ...known, settings, dropped, isPending: true }, directory);
+  }
+
+  /** A first document names the namespace's home, which is uncertain while its pattern changes homes. */
+  private awaitsHome(ns: string): boolean {
+    const { namespaces, patterns } = this.options.directory;
+    return !namespaces.has(ns) && patterns.isChangingHomes(ns);
+  }
+
   /** Returns the next document of a namespace. First cancels a move to a group other than the requested one. */
   private async next(
     ns: string,
     settings: NamespaceSettings,
     { group, dropped }: { readonly group: GroupId; readonly dropped: boolean },
   ): Promise<NamespaceDocument | Versioned<NamespaceDocument>> {
-    const { namespaces, groups, nodes } = this.options.directory;
+    const { namespaces, groups, nodes, patterns } = this.options.directory;
+    if (this.awaitsHome(ns)) {
+      const detail = 'The pattern of this namespace is moving to other groups; try again shortly.';
+      throw new StateError('not_ready', detail, { retry_after: 1 });
+    }
     const known = namespaces.get(ns);
     let document: NamespaceDocument = this.documentOf(ns);
     if (document.group !== group && document.erasing.includes(group)) {
@@ -224,12 +279,7 @@ export class NamespaceAdmin implements NamespaceOperations {
         { retry_after: 1 },
       );
     }
-    if (isGivenUp(document.group, this.options.directory)) {
-      throw new StateError(
-        'conflict',
-        `Group ${document.group} was given up with a lost node, so its namespaces can't move or change. See docs/operations/disaster-recovery.md.`,
-      );
-    }
+    if (isGivenUp(document.group, this.options.directory)) throw givenUp(document.group);
     // A move gives the target the later time of the two groups. Only a target without namespaces loses nothing by that.
     const aheadMs = await timeAheadMs(this.options, group, document.group);
     if (aheadMs > 0 || (aheadMs < 0 && isServing(group, this.options.directory)))
@@ -238,7 +288,8 @@ export class NamespaceAdmin implements NamespaceOperations {
     const isOnItsWay = target !== undefined && target.group !== group && !cannotBegin(target, nodes);
     if (known !== undefined && isOnItsWay) document = await this.leaveTarget(known, target);
     const movingTo = document.group === group ? undefined : group;
-    return withScrubbing({ ...document, settings, dropped, movingTo }, this.options.directory);
+    const patternPin = patterns.settingsOf(ns)?.regions;
+    return withScrubbing({ ...document, settings, dropped, movingTo, patternPin }, this.options.directory);
   }
 
   /** A namespace that was handed over to a group that has ended since continues to another one, from its old rows. */
@@ -260,12 +311,12 @@ export class NamespaceAdmin implements NamespaceOperations {
     defaults: GroupDocument,
   ): Promise<GroupId | undefined> {
     const { directory, writer } = this.options;
-    const placement = placementOf(settings, defaults);
+    const placement = placementOf(effectiveSettings(settings, directory.patterns.settingsOf(ns)), defaults);
     const groups = groupsOfPlacement(placement, directory).map(({ group }) => group);
     const { group, movingTo = group } = this.documentOf(ns);
     const preferred = [movingTo, group, directory.homeOf(ns)].find((one) => groups.includes(one));
     if (groups.length > 0) return preferred ?? groups[hashOf(ns) % groups.length];
-    await writer.writeGroup(this.newGroup(placement));
+    await writer.writeGroup(newGroup(placement, this.options));
     return undefined;
   }
 
@@ -283,29 +334,6 @@ export class NamespaceAdmin implements NamespaceOperations {
       await this.pause();
       await this.options.writer.refreshed();
     }
-  }
-
-  /** Plans a group. The connected nodes among its first voters start it; the others join later. */
-  private newGroup(placement: Placement): GroupDocument {
-    const { directory, network, member } = this.options;
-    const group = nextGroup(directory.groups);
-    const { candidates } = onePerNode({ group, voters: [], learners: [] }, [...directory.nodes.values()]);
-    const nodes = allowedNodes(placement, candidates);
-    const isThere = (one: MemberId): boolean => one === member || network.connected(one);
-    const present = nodes.filter((node) => isThere(node.member));
-    const founders = planVoters(
-      { ...placement, voters: [] },
-      present,
-      groupsOfPlacement(placement, directory),
-    );
-    if (founders.length === 0) {
-      throw new StateError('not_ready', 'No node in these regions is connected; try again.', {
-        retry_after: 1,
-      });
-    }
-    const voters = planVoters({ ...placement, voters: founders }, nodes);
-    const learners = planReadReplicas({ ...placement, learners: [] }, voters, nodes);
-    return { ...placement, group, voters, learners, founders, forming: true };
   }
 
   private refuseUnknownRegions(
@@ -331,19 +359,10 @@ export class NamespaceAdmin implements NamespaceOperations {
     throw new StateError('invalid_request', detail, { errors });
   }
 
-  /** Waits until the namespace is in its placement and all live nodes have its settings, or until a timeout. */
-  private async settled(ns: string): Promise<Versioned<NamespaceDocument>> {
-    const { directory, clock } = this.options;
+  private async waitWhile(holds: () => boolean): Promise<void> {
+    const { clock } = this.options;
     const deadlineMs = clock.monotonicMs() + SETTLE_TIMEOUT_MS;
-    await this.options.writer.refreshed();
-    while (directory.namespaces.get(ns)?.movingTo !== undefined && clock.monotonicMs() < deadlineMs) {
-      await this.pause();
-    }
-    await this.knownToAll();
-    const document = directory.namespaces.get(ns);
-    if (document === undefined)
-      throw new Error(`the document of namespace ${ns} is missing after it was written`);
-    return document;
+    while (holds() && clock.monotonicMs() < deadlineMs) await this.pause();
   }
 
   private async knownToAll(): Promise<void> {
@@ -360,18 +379,10 @@ export class NamespaceAdmin implements NamespaceOperations {
     }
   }
 
-  private view(document: NamespaceDocument): NamespaceView {
-    const { ns, settings, group, movingTo, erasing, scrubbing } = document;
-    const placed = this.options.directory.groups.get(movingTo ?? group);
-    return {
-      ns,
-      settings,
-      group,
-      movingTo,
-      isErasing: erasing.length + scrubbing.length > 0,
-      givenUp: document.givenUp,
-      replicas: { placed: placed?.voters.length ?? 0, wanted: placed?.replicas ?? 0 },
-    };
+  private view(name: string): NamespaceView {
+    const { directory } = this.options;
+    const pattern = isPattern(name) ? directory.patterns.get(prefixOf(name)) : undefined;
+    return pattern ? patternView(pattern, directory) : namespaceView(this.documentOf(name), directory);
   }
 
   private pause(): Promise<void> {
@@ -382,4 +393,11 @@ export class NamespaceAdmin implements NamespaceOperations {
 function refuseReserved(ns: string): void {
   if (!ns.startsWith(RESERVED_NAMESPACE_PREFIX)) return;
   throw new StateError('namespace_denied', `Namespaces under ${RESERVED_NAMESPACE_PREFIX} are reserved.`);
+}
+
+function givenUp(group: GroupId): StateError {
+  return new StateError(
+    'conflict',
+    `Group ${group} was given up with a lost node, so its namespaces can't move or change. See docs/operations/disaster-recovery.md.`,
+  );
 }

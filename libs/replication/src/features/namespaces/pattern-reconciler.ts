@@ -1,0 +1,141 @@
+import { commitSeq, type GroupId, StateError } from '#contracts';
+import { type NamespaceDocument, NO_SETTINGS } from '../../cluster/documents';
+import { cannotBegin, wasEnded } from '../../cluster/groups-in-use';
+import {
+  groupsOfPlacement,
+  isPlacedBy,
+  type Placement,
+  placementOf,
+  setsPlacement,
+} from '../../cluster/namespace-placement';
+import type { NodeContext } from '../../cluster/node-context';
+import { overlaps, type StoredPattern } from '../../cluster/patterns';
+import { allowedNodes } from '../../cluster/placement';
+import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
+import { newGroup, type NewGroupOptions } from './new-group';
+
+export interface PatternReconcilerOptions extends NewGroupOptions, Pick<NodeContext, 'writer'> {
+  /** Assigns a namespace a group that fits its effective settings. */
+  readonly placeAgain: (ns: string) => Promise<void>;
+}
+
+/** A pattern gets one home for each process that may lead it, within these bounds. */
+const HOMES = { min: 2, max: 8 } as const;
+/** Maximum number of namespaces of one pattern that move at the same time. */
+const CONCURRENT_MOVES = 32;
+
+/**
+ * Brings a change of a pattern to its namespaces, on the leader of the meta group. First the pattern gets homes in its
+ * placement, for new namespaces. Then the existing ones move.
+ */
+export class PatternReconciler {
+  /** The namespaces that remain to be placed, so that a step doesn't read all documents. */
+  private readonly queues = new WeakMap<StoredPattern, string[]>();
+
+  constructor(private readonly options: PatternReconcilerOptions) {}
+
+  async advance(): Promise<void> {
+    const { directory, writer } = this.options;
+    for (const { prefix } of directory.patterns.pending()) {
+      if (!writer.leads) return;
+      await writer.refreshed();
+      const pattern = directory.patterns.get(prefix);
+      if (pattern?.isPending === true) await this.step(pattern).catch(retryLater);
+    }
+  }
+
+  private async step(pattern: StoredPattern): Promise<void> {
+    const { patterns } = this.options.directory;
+    const changing = patterns
+      .pending()
+      .filter(({ prefix, change }) => change && overlaps(prefix, pattern.prefix));
+    if (changing.length > 0) {
+      // Until the last old home has closed, no new one has opened, so the change can take another direction.
+      const mayRedirect = (pattern.change?.closing.length ?? 0) > 0;
+      if (mayRedirect && this.needsHomes(pattern)) await this.changeHomes(pattern);
+      return;
+    }
+    // Longest first, so that a narrower pin never gets the homes of a wider one.
+    const next = [pattern, ...patterns.below(pattern.prefix)]
+      .sort((left, right) => right.prefix.length - left.prefix.length)
+      .find((candidate) => this.needsHomes(candidate));
+    await (next === undefined ? this.placeNamespaces(pattern) : this.changeHomes(next));
+  }
+
+  private needsHomes({ prefix, settings, homes, change }: StoredPattern): boolean {
+    const { directory } = this.options;
+    const planned = change?.to ?? homes;
+    if (planned === undefined) return setsPlacement(settings);
+    const isUnusable = (group: GroupId): boolean => {
+      const document = directory.groups.get(group);
+      return document === undefined || wasEnded(document) || cannotBegin(document, directory.nodes);
+    };
+    return change?.to.some(isUnusable) === true || !this.fit(planned, prefix);
+  }
+
+  private fit(groups: readonly GroupId[], prefix: string): boolean {
+    const { directory } = this.options;
+    return groups.every((group) => isPlacedBy(directory.patterns.settingsOf(prefix), group, directory));
+  }
+
+  private async changeHomes(pattern: StoredPattern): Promise<void> {
+    const { directory, writer } = this.options;
+    const { prefix, change, generation } = pattern;
+    const defaults = directory.groups.get(DEFAULT_GROUP);
+    if (defaults === undefined) return;
+    const clusterHomes = homeGroupIds(directory.homeGroups);
+    const homes = directory.patterns.homesOf(prefix) ?? clusterHomes;
+    const placement = placementOf(directory.patterns.settingsOf(prefix) ?? NO_SETTINGS, defaults);
+    const to =
+      [homes, clusterHomes].find((groups) => this.fit(groups, prefix)) ?? this.enoughGroups(placement);
+    if (to === undefined) return writer.writeGroup(newGroup(placement, this.options));
+    const keepsHomes = to === homes && change === undefined;
+    await writer.placePattern(
+      {
+        ...pattern,
+        isPending: true,
+        generation: generation + 2,
+        homes: keepsHomes ? homes : pattern.homes,
+        change: { to, closing: keepsHomes ? [] : homes, opening: to, seqFloor: commitSeq(0) },
+      },
+      directory,
+    );
+  }
+
+  /** Returns `undefined` if the placement needs another group. */
+  private enoughGroups(placement: Placement): readonly GroupId[] | undefined {
+    const { directory } = this.options;
+    const members = allowedNodes(placement, directory.nodes.values()).length;
+    const groups = groupsOfPlacement(placement, directory).map(({ group }) => group);
+    return groups.length >= Math.min(HOMES.max, Math.max(HOMES.min, members)) ? groups : undefined;
+  }
+
+  private async placeNamespaces(pattern: StoredPattern): Promise<void> {
+    const { directory, writer, placeAgain } = this.options;
+    const matches = ({ ns }: NamespaceDocument): boolean => ns.startsWith(pattern.prefix);
+    let queue = this.queues.get(pattern) ?? [];
+    if (queue.length === 0) {
+      const documents = [...directory.namespaces.values()].filter(matches);
+      queue = documents.filter((document) => !this.obeys(document)).map(({ ns }) => ns);
+      this.queues.set(pattern, queue);
+    }
+    if (queue.length === 0) return writer.writePattern({ ...pattern, isPending: false });
+    // A move to an outdated target doesn't count: it may never end.
+    const moving = [...directory.unsettled()].filter(
+      (document) => document.movingTo !== undefined && matches(document) && this.obeys(document),
+    );
+    const next = queue.splice(0, Math.max(0, CONCURRENT_MOVES - moving.length));
+    await Promise.all(next.map((ns) => placeAgain(ns).catch(retryLater)));
+  }
+
+  private obeys({ ns, group, movingTo = group, patternPin }: NamespaceDocument): boolean {
+    const { directory } = this.options;
+    const hasPin = patternPin?.join() === directory.patterns.settingsOf(ns)?.regions?.join();
+    return hasPin && isPlacedBy(directory.settingsOf(ns), movingTo, directory);
+  }
+}
+
+/** A pattern or a namespace that has to wait delays no other. */
+function retryLater(error: unknown): void {
+  if (!(error instanceof StateError)) throw error;
+}
