@@ -88,6 +88,7 @@ const KNOWN_FLAGS: Readonly<Record<number, number>> = {
   [CommandKind.erasureOfStreams]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.erasure]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.erasureOfKeys]: CommandFlag.idempotency | CommandFlag.provenance,
+  [CommandKind.removal]: CommandFlag.provenance,
   [CommandKind.calls]: CommandFlag.idempotency,
   [CommandKind.lease]: CommandFlag.idempotency,
   [CommandKind.remove]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
@@ -291,6 +292,8 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
     case 'erasure':
     case 'erasureStep':
     case 'erasureRound':
+    case 'removal':
+    case 'forget':
     case 'rules': {
       const { tsMs: time, ...command } = view;
       return { command, tsMs: time };

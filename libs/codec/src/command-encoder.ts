@@ -98,6 +98,8 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
     case 'erasure':
     case 'erasureStep':
     case 'erasureRound':
+    case 'removal':
+    case 'forget':
       return encodeHistoryCommand(command, tsMs);
     case 'fork':
       return encodeFork(command, tsMs);
@@ -145,7 +147,7 @@ function encodeHistoryCommand(command: HistoryCommand, tsMs: number): Uint8Array
     isErasure && command.coversStreams ? CommandKind.erasureOfStreams : kind,
     tsMs,
     1,
-    isErasure ? command : NO_GUARDS,
+    isErasure || command.kind === 'removal' ? command : NO_GUARDS,
   );
   writeHistoryCommand(writer, command);
   return writer.finish();

@@ -42,6 +42,8 @@ export const CommandKind = {
   erasureRound: 43,
   erasureOfKeys: 44,
   erasureOfStreams: 45,
+  removal: 46,
+  forget: 47,
 } as const;
 export const OperationKind = { put: 1, delete: 2, patch: 3, check: 4 } as const;
 

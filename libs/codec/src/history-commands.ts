@@ -4,8 +4,10 @@ import type {
   ErasureReport,
   ErasureRoundCommand,
   ErasureStepCommand,
+  ForgetCommand,
   MemberId,
   NodeConfirmation,
+  RemovalCommand,
   TrimCommand,
 } from '#contracts';
 import type { ByteReader } from './byte-reader';
@@ -14,12 +16,15 @@ import { CodecError } from './codec-error';
 import { CommandKind } from './command-format';
 
 /** The commands that remove history of single namespaces; see FORMAT.md, "Commands". */
-export type HistoryCommand = TrimCommand | ErasureCommand | ErasureStepCommand | ErasureRoundCommand;
+export type HistoryCommand =
+  TrimCommand | ErasureCommand | ErasureStepCommand | ErasureRoundCommand | RemovalCommand | ForgetCommand;
 
 export function writeHistoryCommand(writer: ByteWriter, command: HistoryCommand): void {
   if (command.kind === 'erasureRound') return writeRound(writer, command);
   writer.string(command.ns);
   if (command.kind === 'erasure') return writer.string(JSON.stringify(command.filter));
+  if (command.kind === 'removal') return writer.varint(command.ends ?? 0);
+  if (command.kind === 'forget') return writer.varint(command.generation);
   writer.varint(command.kind === 'trim' ? command.retentionBytes : command.id);
   writer.varint(command.limit);
   writer.varint(command.limitBytes);
@@ -57,6 +62,10 @@ export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCom
         costMs: reader.varint(),
         nodes: readNodes(reader),
       };
+    case CommandKind.removal:
+      return { kind: 'removal', ns: reader.string(), ends: reader.varint() || undefined };
+    case CommandKind.forget:
+      return { kind: 'forget', ns: reader.string(), generation: reader.varint() };
     default:
       throw new CodecError(`unknown command kind ${kind}`);
   }

@@ -4,7 +4,13 @@ import type { ChangeBatch, ObjectVersion, Provenance, Tags } from './changes';
 import type { ForkCommand, ForkResult, MergeMark } from './forks';
 import type { AppendToStream, StreamResult, StreamsCommand } from './streams';
 import { type ReportResult, RUN_IDS, type RunsCommand } from './runs';
-import type { ErasureFilter, ErasureRoundCommand, ErasureStepCommand } from './erasures';
+import type {
+  ErasureFilter,
+  ErasureRoundCommand,
+  ErasureStepCommand,
+  ForgetCommand,
+  RemovalCommand,
+} from './erasures';
 
 /**
  * A command in a group's log. The state machine turns it into an outcome and a list of changes. A command carries
@@ -25,6 +31,8 @@ export type Command =
   | ErasureCommand
   | ErasureStepCommand
   | ErasureRoundCommand
+  | RemovalCommand
+  | ForgetCommand
   | SnapshotCommand
   | RulesCommand
   | OwnershipCommand

@@ -24,6 +24,22 @@ export interface ErasureStepCommand {
   readonly report?: ErasureReport | undefined;
 }
 
+/** Begins to erase a whole namespace. The commit position of the outcome is the id of that erasure. */
+export interface RemovalCommand {
+  readonly kind: 'removal';
+  readonly ns: string;
+  /** The id of a completed removal that this command ends instead. The name can then be written again. */
+  readonly ends?: number | undefined;
+  readonly provenance?: Provenance | undefined;
+}
+
+/** Deletes the ownership row of a namespace whose document was deleted, if the row still has this generation. */
+export interface ForgetCommand {
+  readonly kind: 'forget';
+  readonly ns: string;
+  readonly generation: number;
+}
+
 /** Results of the nodes that the leader records in an erasure. */
 export interface ErasureReport {
   /** The nodes that must rewrite their named snapshots. A step with this field removes no rows. */
@@ -99,6 +115,8 @@ export interface ErasureStatus {
   readonly streams?: number | undefined;
   readonly nodes: readonly NodeConfirmation[];
   readonly givenUp?: readonly GivenUp[] | undefined;
+  /** Only for a removal: the namespaces that were forked from this one. */
+  readonly forks?: readonly string[] | undefined;
   /** Until it is done: the pace of its group, and whether its own round has opened. */
   readonly pace?: (RoundPace & { readonly isInRound: boolean }) | undefined;
 }

@@ -12,6 +12,8 @@ export type ReadRequest =
   | { readonly kind: 'get'; readonly ns: string; readonly id: string; readonly at?: PastMoment }
   | { readonly kind: 'lease'; readonly ns: string; readonly key: string }
   | { readonly kind: 'erasure'; readonly ns: string; readonly id: number }
+  /** The removal of the namespace that is in progress. */
+  | { readonly kind: 'removal'; readonly ns: string }
   /** A page of the held leases, or of the streams with their types and sizes. */
   | {
       readonly kind: 'leases' | 'streamList';

@@ -30,6 +30,8 @@ import { applyRuns } from './runs/apply-runs';
 import { repairRuns } from './runs/repair';
 import { repairWithoutBudget } from './runs/unbudgeted-repair';
 import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
+import { applyRemoval, BEING_REMOVED, isRefusedByRemoval } from './erasure/apply-removal';
+import { applyForget, forgetEmptied } from './retention/empty-namespaces';
 
 /** An entry of a batch. It has no command if it was skipped, and only a time if it has exceeded its budget. */
 interface BatchEntry {
@@ -130,12 +132,13 @@ export class ApplyBatch {
     const { state } = this;
     const tsMs = state.counters.lastTsMs;
     state.beginCommand();
-    const started = this.start(view, tsMs);
+    const started = refusalByRemoval(state, view) ?? this.start(view, tsMs);
     let applied = 'outcome' in started ? started : yield* started;
     const isMerge = view.kind === 'write' && view.merge !== undefined && applied.changes.length > 0;
     if (isMerge || state.touchedRuns.length > 0) applied = yield* this.withRepairedRuns(view, tsMs, applied);
     this.deferredLabels = yield* state.updateIndexes(mayDeferLabels);
     state.budget.end();
+    if (state.emptied.size > 0) yield* forgetEmptied(state);
     return applied;
   }
 
@@ -221,6 +224,10 @@ export class ApplyBatch {
         return applyErasureStep(state, view, tsMs);
       case 'erasureRound':
         return applyErasureRound(state, view, tsMs);
+      case 'removal':
+        return applyRemoval(state, view, tsMs);
+      case 'forget':
+        return applyForget(state, view);
       case 'ownership':
         return applyOwnership(state, view);
       case 'import':
@@ -263,6 +270,12 @@ export class ApplyBatch {
     const writes = this.state.rows.writeSet();
     return this.deferredLabels ? { labels: encodeLabelChanges(this.deferredLabels), ...writes } : writes;
   }
+}
+
+/** The leader refuses such commands too, but only once it has applied the removal. */
+function refusalByRemoval(state: BatchState, view: CommandView): Applied | undefined {
+  if (!('ns' in view) || !isRefusedByRemoval(view.kind)) return undefined;
+  return state.namespace(view.ns)?.removalId === undefined ? undefined : rejected('conflict', BEING_REMOVED);
 }
 
 type Shorten = Parameters<typeof recordOutcome>[4];

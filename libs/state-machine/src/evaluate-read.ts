@@ -32,7 +32,7 @@ import type { StateReader } from './store/state-reader';
 import { withoutPauses } from './store/steps';
 import { readFeed } from './streams/read-feed';
 import { listStreams, readStream } from './streams/read-stream';
-import { readErasure } from './rows/erasure-rows';
+import { readErasure, readRemoval } from './rows/erasure-rows';
 
 /**
  * Evaluates a read on a replica's state. Expiry is evaluated at the time of the last command, as for writes, so a
@@ -69,6 +69,8 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return listStreams(reader, request);
     case 'erasure':
       return readErasure(reader, request.ns, request.id);
+    case 'removal':
+      return readRemoval(reader, request.ns);
     case 'leases':
     case 'streamList':
       return readNamedRows(reader, request);

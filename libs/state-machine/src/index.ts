@@ -16,11 +16,13 @@ export {
   readErasureRound,
   readErasures,
   readPendingErasure,
+  readRemovalReceipt,
 } from './rows/erasure-rows';
 export { type PendingErasure, pendingErasures } from './erasure/pending-erasures';
 export * from './erasure/snapshot-erasure';
 export { hasClosingStep, nextRemoval } from './erasure/due-erasures';
 export { nextRoundMs, receiptDueMs, roundCostMs } from './erasure/round-pace';
+export { BEING_REMOVED, isRefusedByRemoval } from './erasure/apply-removal';
 export { hasMatchingWrite } from './erasure/logged-writes';
 export { wasWritten } from './moves/written-namespace';
 export { entryExpires, rowsOfEntry } from './forks/copy';
@@ -64,7 +66,7 @@ export { addUsage, dryRun, NO_USAGE, type Usage, UsageMeter } from './usage';
 export { decodeRecordedRows, encodeRecordedRows, isRecordedRows } from './store/recorded-rows';
 export { RowsOfNamespace } from './snapshots/rows-of-namespace';
 export { refuseDiscarded } from './rows/restores';
-export { draftNumbers } from './rows/fork-rows';
+export { draftNumbers, hasDraft } from './rows/fork-rows';
 export { STEP_BYTES, type Steps } from './store/steps';
 export { markRestored, skipPositions } from './snapshots/skip-positions';
 export { type ObjectScan, openScan } from './query/object-scan';

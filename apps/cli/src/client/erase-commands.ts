@@ -70,9 +70,13 @@ function waiting(name: string, description: string): Command {
 
 function print(terminal: Terminal, options: ConnectionOptions, erasure: Erasure): void {
   if (!forPeople(options, terminal)) return printJson(terminal, erasure);
+  describeErasure(terminal, 'erasure', erasure);
+}
+
+export function describeErasure(terminal: Terminal, noun: 'erasure' | 'removal', erasure: Erasure): void {
   const { id, state, objects, versions, streams, waiting_for: pending, receipt } = erasure;
   terminal.out(
-    `erasure ${id}: ${state}; objects: ${objects}, versions: ${versions}${streams ? `, streams: ${streams}` : ''}\n`,
+    `${noun} ${id}: ${state}; objects: ${objects}, versions: ${versions}${streams ? `, streams: ${streams}` : ''}\n`,
   );
   if (erasure.receipt_due_at) terminal.out(`receipt due: ${erasure.receipt_due_at}\n`);
   if (pending.length > 0) terminal.out(`waiting for: ${pending.join(', ')}\n`);

@@ -76,6 +76,36 @@ test('list, get and delete', async () => {
   expect(received().slice(-1)).toEqual([`DELETE ${PATH}`]);
 });
 
+test.each([
+  [null, 'will move from eu, us to all regions'],
+  [['ap', 'eu', 'us'], 'will move from eu, us to ap, eu, us'],
+  [['eu', 'us'], 'stay in eu, us'],
+])('delete names the regions %j of the data and the history', async (after, effect) => {
+  node.reply = { status: 200, text: JSON.stringify({ ...PINNED, regions_after_delete: after }) };
+  expect((await run('delete a')).out).toContain(
+    `only the settings of a. The data and the history ${effect}.`,
+  );
+});
+
+test('lifts the pin of a pattern only after a confirmation', async () => {
+  expect((await run('delete t/*')).code).toBe(2);
+  expect((await run('delete t/* --yes')).code).toBe(0);
+  expect(received().filter((line) => line.startsWith('DELETE'))).toEqual([
+    'DELETE /admin/namespaces/t%2F*?confirm=true',
+  ]);
+});
+
+test('remove waits for the receipt', async () => {
+  const removal = { id: '7', ns: 'agent://demo', state: 'queued', objects: 1, versions: 2, waiting_for: [] };
+  const receipt = { nodes: [], not_covered: ['backups'], forks: [] };
+  const next = { status: 200, text: JSON.stringify({ ...removal, state: 'done', receipt }) };
+  node.reply = { status: 202, text: JSON.stringify(removal), next };
+  expect((await run('remove agent://demo --yes --wait')).out).toMatch(
+    /^removal 7: done.*not covered: backups/s,
+  );
+  expect(received()).toEqual([`POST ${PATH}/removal`, `GET ${PATH}/removal`]);
+});
+
 test('shows the target group of a moving namespace', async () => {
   node.reply = { status: 200, text: JSON.stringify({ ...PINNED, state: 'moving', moving_to_group_id: 3 }) };
   expect((await run('get agent://demo')).out).toContain('  moving to 3  ');
@@ -96,13 +126,19 @@ test('prints the reason if the server rejects the settings', async () => {
   expect([code, err]).toEqual([1, expect.stringContaining(detail)]);
 });
 
-test.each(['set', 'set x --replicas many', 'set x --read-replicas eu', 'get', 'delete', ''])(
-  '"namespaces %s" is a usage error',
-  async (line) => {
-    const { out, code } = await run(line);
-    expect([out, code, received()]).toEqual(['', 2, []]);
-  },
-);
+test.each([
+  'set',
+  'set x --replicas many',
+  'set x --read-replicas eu',
+  'get',
+  'delete',
+  'remove x',
+  'remove t/* --yes',
+  '',
+])('"namespaces %s" is a usage error', async (line) => {
+  const { out, code } = await run(line);
+  expect([out, code, received()]).toEqual(['', 2, []]);
+});
 
 test.each(['--help', 'list --help', 'get --help', 'set --help', 'delete --help'])(
   '%s prints help',

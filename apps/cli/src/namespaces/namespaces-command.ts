@@ -11,6 +11,7 @@ import { type RequestOptions, CONNECTION_HELP, requestCommand, print } from '../
 import { table } from '../cluster/table';
 import { type Terminal, UsageError } from '../terminal';
 import { describeSeconds, durationSeconds, sizeBytes } from '../token/duration';
+import { deleteCommand, pathOf, removalCommand, removeCommand } from './ending-commands';
 import { listNamespaces, type NamespaceList, reportUnreachable } from './namespace-list';
 
 const NO_LIST: NamespaceList = { namespaces: [], failure: undefined };
@@ -31,9 +32,11 @@ Examples:
 `;
 const SET_HELP = `${CONNECTION_HELP}
 Replaces all settings: omitted ones return to their defaults. If the placement changes, existing data moves to the new
-one; writes to the namespace pause briefly during the move.
+one; writes to the namespace pause briefly during the move. A pattern applies to every namespace that begins with it;
+quote it, so that the shell doesn't expand the *.
 
 Examples:
+  $ agentstate namespaces set 't/eu/*' --regions eu-west-1 --quota-bytes 1GiB
   $ agentstate namespaces set agent://demo --regions eu-west-1,eu-central-1 --replicas 3
   $ agentstate namespaces set agent://demo --regions eu-west-1 --read-replicas eu-west-1=1
   $ agentstate namespaces set agent://demo --max-qps 500 --max-bytes 64KiB
@@ -41,13 +44,6 @@ Examples:
   $ agentstate namespaces set agent://demo --index '$.status' --index '$.owner.id'
   $ agentstate namespaces set agent://memory --search-text '$.text' --search-vector '$.embedding' --dimensions 384
 `;
-const DELETE_HELP = `${CONNECTION_HELP}
-The namespace and its data return to the default placement, without a region pin.
-
-Examples:
-  $ agentstate namespaces delete agent://demo
-`;
-
 const USAGE_HELP = `
 Lists the namespaces with objects that the token may read. Needs a token with GET.
 
@@ -63,7 +59,9 @@ export function namespacesCommand(terminal: Terminal): Command {
     .addCommand(usageCommand(terminal))
     .addCommand(getCommand(terminal))
     .addCommand(setCommand(terminal))
-    .addCommand(deleteCommand(terminal));
+    .addCommand(deleteCommand(terminal))
+    .addCommand(removeCommand(terminal))
+    .addCommand(removalCommand(terminal));
 }
 
 function listCommand(terminal: Terminal): Command {
@@ -135,7 +133,7 @@ function usageCommand(terminal: Terminal): Command {
 function getCommand(terminal: Terminal): Command {
   return requestCommand('get', GET_HELP)
     .description('show the settings and the placement of a namespace')
-    .argument('<namespace>', 'name of the namespace')
+    .argument('<namespace>', 'name of the namespace, or a pattern such as t/eu/*')
     .action(async (ns: string, options: RequestOptions) => {
       const one = (await new AdminClient(options, terminal).send('GET', pathOf(ns))) as Namespace;
       print(terminal, options, one, explainNamespaces([one]));
@@ -145,7 +143,7 @@ function getCommand(terminal: Terminal): Command {
 function setCommand(terminal: Terminal): Command {
   return requestCommand('set', SET_HELP)
     .description('replace the settings of a namespace')
-    .argument('<namespace>', 'name of the namespace')
+    .argument('<namespace>', 'name of the namespace, or a pattern such as t/eu/*')
     .option('--regions <list>', 'pin the namespace to these regions, comma-separated (default: any region)')
     .option('--home-region <region>', 'region that leads the namespace (default: follow the callers)')
     .option('--reads <mode>', 'quorum (default), or lease: no round trip, but relies on clocks')
@@ -178,20 +176,6 @@ function setCommand(terminal: Terminal): Command {
       const one = (await new AdminClient(options, terminal).send('PUT', pathOf(ns), settings)) as Namespace;
       print(terminal, options, one, explainNamespaces([one]));
     });
-}
-
-function deleteCommand(terminal: Terminal): Command {
-  return requestCommand('delete', DELETE_HELP)
-    .description('delete the settings of a namespace; its data is kept')
-    .argument('<namespace>', 'name of the namespace')
-    .action(async (ns: string, options: RequestOptions) => {
-      await new AdminClient(options, terminal).send('DELETE', pathOf(ns));
-      print(terminal, options, {}, `${ns} now uses the default placement\n`);
-    });
-}
-
-function pathOf(ns: string): string {
-  return `/admin/namespaces/${encodeURIComponent(ns)}`;
 }
 
 /** Options of `namespaces set`, unparsed. */

@@ -17,6 +17,7 @@ import type { AccessDocuments } from '../features/access/access-operations';
 import type { ForkOperations } from '../features/forks/fork-operations';
 import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
+import type { RemovalOperations } from '../features/removals/removals';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
 import type { TimeOperations } from '../features/time/time-part';
 import type { Shortage } from '../protocol/disk-reports';
@@ -103,6 +104,7 @@ export interface Engine {
   readonly cluster: ClusterOperations;
   readonly forks: ForkOperations;
   readonly namespaces: NamespaceOperations;
+  readonly removals: RemovalOperations;
   readonly snapshots: SnapshotOperations;
   /** Returns the disks for which the move, the indexes and the erasures of a namespace wait. It asks every node. */
   shortagesOf(ns: string): Promise<readonly Shortage[]>;

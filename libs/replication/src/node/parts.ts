@@ -16,6 +16,7 @@ import { movesPart } from '../features/moves/moves-part';
 import { type NamespacesPart, namespacesPart } from '../features/namespaces/namespaces-part';
 import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
 import { regionsPart } from '../features/regions/regions-part';
+import { type RemovalsPart, removalsPart } from '../features/removals/removals-part';
 import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { type ReservationsPart, reservationsPart } from '../features/reservations/reservations-part';
 import { retentionPart } from '../features/retention/retention-part';
@@ -34,6 +35,7 @@ export interface Features {
     readonly time: TimeOperations;
     readonly access: AccessPart['operations'];
     readonly namespaces: NamespacesPart['operations'];
+    readonly removals: RemovalsPart['operations'];
     readonly forks: ForksPart['operations'];
     readonly snapshots: SnapshotsPart['operations'];
     readonly claims: ClaimsPart['operations'];
@@ -61,7 +63,8 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const namespaces = namespacesPart(context, moves);
   const forks = forksPart(context, settings, namespaces.operations, reservations.copies);
   const regions = regionsPart(context, settings);
-  const erasure = erasurePart(context, settings, snapshots);
+  const removals = removalsPart(context, namespaces.operations);
+  const erasure = erasurePart(context, settings, snapshots, removals.end);
   const diskRelief = diskReliefPart(context);
   const repair = repairPart(context, settings, snapshots.operations);
   return {
@@ -93,6 +96,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
         regions: regions.planner,
       }),
       erasure,
+      removals,
       healthPart(context, { ...settings, electionTimeoutMs: electionTimeoutMs(settings) }),
       diskRelief,
       repair,
@@ -101,6 +105,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       time: time.operations,
       access: access.operations,
       namespaces: namespaces.operations,
+      removals: removals.operations,
       forks: forks.operations,
       snapshots: snapshots.operations,
       claims: claims.operations,

@@ -37,6 +37,7 @@ export function replicatedEngine(
     watch: (request, sink) => watches.watch(request, sink),
     followStream: (stream, reader) => watches.followStream(stream, reader),
     leaderHint: (ns) => leaderHint(context, ns),
+    removals: operations.removals,
     startErasureRound: operations.startErasureRound,
     shortagesOf: operations.shortagesOf,
     readiness: () => readinessOf(context, parts),

@@ -180,7 +180,7 @@ export class PeerService implements Forwarding {
       this.options.onUnserved(group);
       throw noLeader();
     }
-    this.refuseBeyond(group, to);
+    this.refuseReadBeyond(group, to, request);
     const body = encodeForwardedRead({
       group,
       timeoutMs,
@@ -226,6 +226,11 @@ export class PeerService implements Forwarding {
   private isWithinRegions(group: GroupId, other: MemberId): boolean {
     const { regionPolicy, member } = this.options;
     return regionPolicy.allows(group, member) && regionPolicy.allows(group, other);
+  }
+
+  /** The progress of a removal contains no data of clients, and operators request it in any region. */
+  private refuseReadBeyond(group: GroupId, other: MemberId, { kind }: ReadRequest): void {
+    if (kind !== 'removal') this.refuseBeyond(group, other);
   }
 
   /** Commands of nodes, such as a freeze, may come from other regions: they contain no data of clients. */
@@ -297,7 +302,7 @@ export class PeerService implements Forwarding {
 
   private async serveRead(from: MemberId, body: Uint8Array): Promise<Uint8Array> {
     const read = decodeForwardedRead(body);
-    this.refuseBeyond(read.group, from);
+    this.refuseReadBeyond(read.group, from, read.request);
     const replica = this.options.driver.get(read.group);
     if (replica === undefined) throw noLeader();
     // Nodes of all releases repeat a read at another holder after this code.

@@ -54,6 +54,8 @@ export const RULES_LEVEL = 10;
 export const DISCARD_LEVEL = 10;
 /** Claims of runs have listeners, and a waiting run can keep its lease. */
 export const STAYS_LEVEL = 10;
+/** Whole namespaces can be removed, and their documents and ownership rows deleted. */
+export const REMOVALS_LEVEL = 10;
 /** An operator can start a round of erasures. */
 export const EARLY_ROUNDS_LEVEL = 10;
 /** Nodes serve the pages of states and of moving namespaces as downloads. */

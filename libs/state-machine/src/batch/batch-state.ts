@@ -5,6 +5,7 @@ import { type Counters, readApplied } from '../rows/counters';
 import { ChangeKind, ExpiryKind, NO_VALUE } from '../store/format';
 import { encodeFieldIndexes, type FieldIndex, readFieldIndexes } from '../rows/field-indexes';
 import { changeFieldRows } from '../rows/field-rows';
+import { forgottenPositions } from '../rows/forgotten-names';
 import { encodeHead, type HeadRow } from '../rows/head-row';
 import {
   changeKey,
@@ -90,6 +91,8 @@ export class BatchState {
   workBytes = 0;
   /** Emptied after each command. */
   readonly touchedRuns: TouchedObject[] = [];
+  /** See {@link noteEmptied}. */
+  readonly emptied = new Set<number>();
   private rules: number;
   private pausedAtBytes = 0;
   private unindexed: UnindexedChange[] = [];
@@ -152,7 +155,13 @@ export class BatchState {
   }
 
   createNamespace(name: string): OpenNamespace {
-    return this.nameNamespace(emptyNamespace(name, this.counters.nextNamespace++));
+    const namespace = emptyNamespace(name, this.counters.nextNamespace++);
+    return this.nameNamespace(Object.assign(namespace, forgottenPositions(this.rows, name)));
+  }
+
+  /** Notes that a namespace may have lost its last data. If so, it is forgotten at the end of the command. */
+  noteEmptied(number: number): void {
+    if (this.budget.isOn) this.emptied.add(number);
   }
 
   /** Makes the rows with a namespace's number reachable under its name. */
@@ -172,6 +181,7 @@ export class BatchState {
     const key = fieldIndexesKey(ns.number);
     if (indexes.length === 0) this.rows.delete(key);
     else this.rows.put(key, encodeFieldIndexes(indexes));
+    if (indexes.length === 0) this.noteEmptied(ns.number);
   }
 
   /** Removes a namespace without rows. A later namespace of the same name gets a new number. */
@@ -365,6 +375,7 @@ function opened(name: string, row: NamespaceRow): OpenNamespace {
     historyBytes: row.historyBytes,
     trimmedThrough: row.trimmedThrough,
     erasedThrough: row.erasedThrough,
+    removalId: row.removalId,
     fieldIndexes: undefined,
     endedBytes: 0,
   } satisfies Record<keyof OpenNamespace, unknown>;

@@ -12,12 +12,11 @@ import {
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { Table } from '../store/format';
 import { applyOnce, recordedOutcome } from '../batch/idempotency';
-import { namespacePrefix, prefixRange, tableRange } from '../store/keys';
+import { namespacePrefix, tableRange } from '../store/keys';
 import { rejected, unchanged } from '../rows/rejection';
 import {
   awaitsSnapshots,
   countedErasures,
-  decodeErasure,
   encodeRow,
   hasErasedNothing,
   NOTHING_ERASED,
@@ -35,6 +34,7 @@ import {
 import { owesAnyRepair } from '../rows/repair-rows';
 import { RemovalStep } from './removal-step';
 import { paceAfterOpening } from './round-pace';
+import { sharesMarks } from './shared-marks';
 
 /** Stores a new erasure. The leader carries it out in steps, so it survives crashes and changes of the leader. */
 export function applyErasure(state: BatchState, command: ErasureCommand, tsMs: number): Applied {
@@ -109,28 +109,27 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
   if (!ns) return done(state);
   const key = erasureKey(Table.erasures, ns.number, command.id);
   const erasure = readRow<Erasure>(rows, key);
-  if (!erasure) return done(state);
+  if (!erasure || erasure.receipt) return done(state);
   if (command.report) {
     const { snapshots, givenUp, isInLog } = command.report;
     if (isInLog && awaitsSnapshots(erasure)) erasure.isInLog = true;
     if (givenUp.length > 0) erasure.givenUp = givenUp;
     // A report that arrives late must not undo the confirmation, because marks may be gone.
     if (snapshots && awaitsSnapshots(erasure)) erasure.snapshots = snapshots;
+    const isWaiting = snapshots !== undefined || awaitsSnapshots(erasure);
+    const isShared =
+      !isWaiting && erasure.phase === 'marks' && sharesMarks(state, ns.number, erasure, command.limit);
     rows.put(key, encodeRow(erasure));
-    if (snapshots || awaitsSnapshots(erasure)) return done(state);
+    if (isWaiting || isShared === undefined) return done(state);
     // Another erasure still needs the marks for its snapshots. The last one removes them.
-    if (erasure.phase === 'marks' && sharesMarks(state, ns, erasure)) erasure.phase = 'files';
+    if (isShared) erasure.phase = 'files';
   }
   if (
     erasure.phase === 'files' &&
     erasure.filter === undefined &&
     erasure.generation === generationOf(rows, ns.name)
   ) {
-    if (erasure.round > readErasureRound(rows).confirmed.number) return done(state);
-    const receipt = encodeRow({ ...statusOf(rows, ns.name, erasure), state: 'done', completedMs: tsMs });
-    rows.put(erasureKey(Table.erasureReceipts, ns.number, erasure.id), receipt);
-    rows.delete(key);
-    if (!erasure.isUncounted) addCounted(state, ns, -1);
+    if (erasure.round <= readErasureRound(rows).confirmed.number) storeReceipt(state, ns, erasure, tsMs);
     return done(state);
   }
   // A repair reads the versions that this step may erase, and may write further ones. Expire commands complete it.
@@ -145,15 +144,16 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
   return done(state, changes);
 }
 
-/** Whether another erasure of the namespace has not reached `files`. Usually the next one decides that. */
-function sharesMarks({ rows, budget }: BatchState, ns: OpenNamespace, { id, from }: Erasure): boolean {
-  const all = prefixRange(namespacePrefix(Table.erasures, ns.number));
-  const newer = { gte: erasureKey(Table.erasures, ns.number, id + 1), lt: all.lt };
-  const older = { gte: all.gte, lt: erasureKey(Table.erasures, ns.number, id) };
-  const hasCheckedOlder = budget.isOn && from !== '';
-  for (const range of hasCheckedOlder ? [newer] : [newer, older])
-    for (const [, row] of rows.scan(range)) if (decodeErasure(row).phase !== 'files') return true;
-  return false;
+function storeReceipt(state: BatchState, ns: OpenNamespace, erasure: Erasure, completedMs: number): void {
+  const { rows } = state;
+  const key = erasureKey(Table.erasures, ns.number, erasure.id);
+  const status = statusOf(rows, ns.name, erasure);
+  if (erasure.isRemoval)
+    return rows.put(key, encodeRow({ ...erasure, receipt: { nodes: status.nodes, completedMs } }));
+  const receipt = encodeRow({ ...status, state: 'done', completedMs });
+  rows.put(erasureKey(Table.erasureReceipts, ns.number, erasure.id), receipt);
+  rows.delete(key);
+  if (!erasure.isUncounted) addCounted(state, ns, -1);
 }
 
 /** Also called after a move: the log of the new group has the rows that were copied before their removal. */

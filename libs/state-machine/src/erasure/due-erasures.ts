@@ -48,5 +48,6 @@ export function hasClosingStep(
   const { phase, generation, round } = erasure;
   if (phase === 'marks') return !awaitsSnapshots(erasure) && !hasUnscannedRows(reader, ns, number);
   if (phase !== 'files') return false;
+  if (erasure.receipt) return true;
   return generation !== generationOf(reader, ns) || round <= readErasureRound(reader).confirmed.number;
 }

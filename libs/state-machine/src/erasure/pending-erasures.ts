@@ -7,6 +7,7 @@ import {
   hasErasedNothing,
   hasUnscannedRows,
 } from '../rows/erasure-rows';
+import { namesWithDrafts } from '../rows/fork-rows';
 import { type NamespaceRow, readNamespace } from '../rows/namespaces';
 import { Table } from '../store/format';
 import { namespaceNameKey, tableRange } from '../store/keys';
@@ -15,7 +16,7 @@ import type { StateReader } from '../store/state-reader';
 export interface PendingErasure {
   readonly ns: string;
   readonly number: number;
-  /** Without its filter, which can be large. */
+  /** Without its filter and its forks, which can be large. */
   readonly erasure: Erasure;
   /** Whether it has matched nothing that any file of this cluster has stored. */
   readonly isEmpty: boolean;
@@ -32,13 +33,14 @@ export function pendingErasures(
   const gte = erasureKey(Table.erasures, after?.number ?? 0, after ? after.erasure.id + 1 : 0);
   const found: PendingErasure[] = [];
   let namespace: ErasingNamespace | undefined;
+  let drafts: ReadonlySet<string> | undefined;
   for (const [key, value] of reader.scan({ ...tableRange(Table.erasures), gte })) {
     const number = new ByteReader(key, 1).u32();
-    if (namespace?.number !== number) namespace = erasingNamespace(reader, number);
+    drafts ??= namesWithDrafts(reader);
+    if (namespace?.number !== number) namespace = erasingNamespace(reader, number, drafts);
     if (namespace === undefined) continue;
     const { ns, row, isBlocked } = namespace;
-    const erasure = decodeErasure(value);
-    erasure.filter = undefined;
+    const erasure = { ...decodeErasure(value), filter: undefined, forks: undefined };
     found.push({ ns, number, erasure, isBlocked, isEmpty: hasErasedNothing(erasure, row, counters) });
     if (found.length === limit) break;
   }
@@ -49,9 +51,18 @@ interface ErasingNamespace extends Pick<PendingErasure, 'ns' | 'number' | 'isBlo
   readonly row: NamespaceRow | undefined;
 }
 
-function erasingNamespace(reader: StateReader, number: number): ErasingNamespace | undefined {
+function erasingNamespace(
+  reader: StateReader,
+  number: number,
+  drafts: ReadonlySet<string>,
+): ErasingNamespace | undefined {
   const name = reader.get(namespaceNameKey(number));
   if (name === undefined) return undefined;
   const ns = decodeUtf8(name);
-  return { ns, number, row: readNamespace(reader, ns), isBlocked: hasUnscannedRows(reader, ns, number) };
+  return {
+    ns,
+    number,
+    row: readNamespace(reader, ns),
+    isBlocked: hasUnscannedRows(reader, ns, number, drafts),
+  };
 }

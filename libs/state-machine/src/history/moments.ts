@@ -3,7 +3,8 @@ import { ChangeRow, decodeCommit } from '../rows/change-row';
 import { readApplied } from '../rows/counters';
 import { isEmpty, readOrigin } from '../rows/fork-rows';
 import { changeKey, commitKey, readCommitKey, readPosition } from '../store/keys';
-import { type NamespaceRow, readNamespace } from '../rows/namespaces';
+import { readPositions } from '../rows/forgotten-names';
+import { readNamespace } from '../rows/namespaces';
 import { firstAvailable, newestChange } from './read-changes';
 import { invalidField, type RejectedRead } from '../rows/rejection';
 import type { StateReader } from '../store/state-reader';
@@ -22,11 +23,10 @@ type Commits = (low: number, high: number) => Commit | undefined;
 /** Finds a client's moment in the history of a namespace. Rejects moments outside of the retained history. */
 export function resolveMoment(reader: StateReader, ns: string, moment: PastMoment): Moment | RejectedRead {
   const { commitSeq: newest, lastTsMs } = readApplied(reader);
-  const namespace = readNamespace(reader, ns);
   const first = firstAvailable(reader, ns);
   const seq = 'seq' in moment ? moment.seq : positionAt(reader, ns, moment.timeMs);
   if (seq > newest) return invalidField('at_seq', `is higher than the newest commit position, ${newest}`);
-  if (first > 1 && seq < first && !isReadableBeforeHistory(reader, namespace, seq)) return compacted(first);
+  if (first > 1 && seq < first && !isReadableBeforeHistory(reader, ns, seq)) return compacted(first);
   // An object that expires after the last command has not expired yet.
   const timeMs = 'timeMs' in moment ? Math.min(moment.timeMs, lastTsMs) : timeOf(reader, ns, seq);
   return { kind: 'moment', seq, timeMs };
@@ -36,20 +36,18 @@ export function resolveMoment(reader: StateReader, ns: string, moment: PastMomen
  * Whether a position before the retained history shows the present, or the state with which a restore continued. A restore
  * also skips the positions of the changes that it discards. These are not readable: a client has seen other data there.
  */
-function isReadableBeforeHistory(
-  reader: StateReader,
-  namespace: NamespaceRow | undefined,
-  seq: number,
-): boolean {
+function isReadableBeforeHistory(reader: StateReader, ns: string, seq: number): boolean {
+  const namespace = readPositions(reader, ns);
   const restoredSeq = readApplied(reader).historyFloor - 1;
-  if (seq > 0 && seq === restoredSeq && seq >= (namespace?.compactedThrough ?? 0)) return true;
-  if (namespace === undefined || seq < namespace.commitSeq) return false;
+  if (seq > 0 && seq === restoredSeq && seq >= namespace.compactedThrough) return true;
+  const isUnknown = namespace.commitSeq === 0 && readNamespace(reader, ns) === undefined;
+  if (isUnknown || seq < namespace.commitSeq) return false;
   return seq >= restoredSeq || seq === namespace.commitSeq || commitsOf(reader)(seq, seq) !== undefined;
 }
 
 /** Rejects a position unless all later changes are retained. At position 0, every namespace is empty. */
 export function refuseCompacted(reader: StateReader, ns: string, seq: number): RejectedRead | undefined {
-  const { compactedThrough = 0, commitSeq = 0 } = readNamespace(reader, ns) ?? {};
+  const { compactedThrough, commitSeq } = readPositions(reader, ns);
   const isRetained = seq === 0 || seq >= Math.min(compactedThrough, commitSeq);
   return isRetained ? undefined : compacted(firstAvailable(reader, ns));
 }

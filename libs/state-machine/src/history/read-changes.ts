@@ -10,6 +10,7 @@ import {
   readCommitKey,
   readPosition,
 } from '../store/keys';
+import { readPositions } from '../rows/forgotten-names';
 import { readNamespace } from '../rows/namespaces';
 import type { StateReader } from '../store/state-reader';
 import { STEP_BYTES, type Steps } from '../store/steps';
@@ -178,19 +179,19 @@ function eventOf(
 
 /** The commit position of a namespace's newest change, or 0. */
 export function newestChange(reader: StateReader, ns: string): CommitSeq {
-  return readNamespace(reader, ns)?.commitSeq ?? (0 as CommitSeq);
+  return readPositions(reader, ns).commitSeq;
 }
 
 /** The first commit position from which a namespace's history is complete. */
 export function firstAvailable(reader: StateReader, ns: string): CommitSeq {
   const { historyFloor } = readApplied(reader);
-  const compactedThrough = readNamespace(reader, ns)?.compactedThrough ?? 0;
+  const { compactedThrough } = readPositions(reader, ns);
   return Math.max(historyFloor, compactedThrough + 1) as CommitSeq;
 }
 
 /** The first commit position from which watchers receive every change. Before it, they could miss an erased deletion. */
 export function firstWatchable(reader: StateReader, ns: string): CommitSeq {
-  const { compactedThrough = 0, erasedThrough = 0 } = readNamespace(reader, ns) ?? {};
+  const { compactedThrough, erasedThrough = 0 } = readPositions(reader, ns);
   return Math.max(readApplied(reader).historyFloor, compactedThrough + 1, erasedThrough + 1) as CommitSeq;
 }
 

@@ -1,6 +1,7 @@
 import type { CommandView } from '#codec';
 import type { Applied, CommitSeq, OwnershipState } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
+import { wasForgotten } from '../rows/forgotten-names';
 import { encodeOwnership, readOwnership, ownershipKey, type Ownership } from '../rows/ownerships';
 
 type OwnershipView = Extract<CommandView, { kind: 'ownership' }>;
@@ -39,11 +40,17 @@ export function applyOwnership(state: BatchState, view: OwnershipView): Applied 
     counters.historyFrom = Math.min(counters.historyFrom, skipped.commitSeq) as CommitSeq;
     counters.expiryFromMs = Math.min(counters.expiryFromMs, skipped.expiresAtMs);
   }
+  if (view.state === 'frozen') recallForgotten(state, ns);
   const row = { generation, state: view.state, skipped: isServed ? undefined : skipped };
   state.rows.put(ownershipKey(ns), encodeOwnership(row));
   state.ownershipsChanged = true;
   counters.commitSeq = Math.max(counters.commitSeq, view.seqFloor) as CommitSeq;
   return done(state);
+}
+
+/** The row takes the last position to the next group, and shows the move that old files here have data of the name. */
+function recallForgotten(state: BatchState, ns: string): void {
+  if (state.namespace(ns) === undefined && wasForgotten(state.rows, ns)) state.createNamespace(ns);
 }
 
 /** Whether a group has all rows of a namespace: it was moved in at this generation, or a move away is canceled. */

@@ -164,6 +164,7 @@ function* removeCommits(
     ns.compactedThrough = seq as CommitSeq;
     if (ns.historyBytes !== undefined) ns.historyBytes -= bytes;
   }
+  if (ns.changes === 0) state.noteEmptied(ns.number);
   return keptFrom;
 }
 

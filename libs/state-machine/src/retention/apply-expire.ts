@@ -45,6 +45,13 @@ const STEP_RECORDS = 2;
 /** One command rings the alarms of 8 small runs, or of fewer large ones, so that other callers keep their share. */
 const ALARMS_BYTES = 1_048_576;
 const ALARM_BYTES = 131_072;
+/** These rows expire without a change, so no compaction follows that would find their namespace empty. */
+const WITHOUT_HISTORY: ReadonlySet<ExpiryKind> = new Set([
+  ExpiryKind.lease,
+  ExpiryKind.idempotencyRecords,
+  ExpiryKind.stream,
+  ExpiryKind.removedStream,
+]);
 
 /**
  * Removes rows that expired by `tsMs`, soonest first, at most `limit`: objects (all at one commit position), leases,
@@ -89,6 +96,7 @@ export function* applyExpire(command: ExpireCommand, context: CommitContext): St
       if (records.nextMs !== undefined) state.leaveDue({ expiresAtMs: records.nextMs });
     }
   }
+  for (const { kind, ns } of due) if (WITHOUT_HISTORY.has(kind)) state.noteEmptied(ns);
   const expired = expireObjects(state, objects, tsMs);
   if (ofRuns.length === 0) return expired;
   return { ...expired, changes: [...expired.changes, ...(yield* serveDueRuns(ofRuns, context))] };

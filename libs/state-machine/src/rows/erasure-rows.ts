@@ -9,7 +9,7 @@ import type {
 } from '#contracts';
 import type { Counters } from './counters';
 import { readFieldIndexes } from './field-indexes';
-import { hasDraft } from './fork-rows';
+import { namesWithDrafts } from './fork-rows';
 import { Table } from '../store/format';
 import { namespacePrefix, prefixRange } from '../store/keys';
 import { type NamespaceRow, readNamespace } from './namespaces';
@@ -20,7 +20,13 @@ import type { StateReader } from '../store/state-reader';
 export const PHASES = ['objects', 'versions', 'streams', 'records', 'marks', 'files'] as const;
 
 /** An erasure in progress; see FORMAT.md, "Erasures". */
-export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'startedMs'> {
+export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'startedMs' | 'forks'> {
+  /** Set if it erases the whole namespace. It then has no filter, and begins in the phase `marks`. */
+  readonly isRemoval?: true | undefined;
+  /** The result of a removal whose round is complete. The row stays until the settings are deleted. */
+  receipt?: Pick<ErasureStatus, 'nodes' | 'completedMs'> | undefined;
+  /** The ids at which the searches for other erasures that need the marks continue. */
+  unchecked?: { newer: number; older: number } | undefined;
   /** The nodes that rewrite their named snapshots before the phase `marks`, because they need the filter and the marks. */
   snapshots?: readonly NodeConfirmation[] | undefined;
   givenUp?: ErasureStatus['givenUp'];
@@ -122,6 +128,19 @@ export function readErasure(reader: StateReader, ns: string, id: number): ReadOu
   return erasure ? { kind: 'erasure', erasure } : { kind: 'absent' };
 }
 
+export function readRemoval(reader: StateReader, ns: string): ReadOutcome {
+  const id = readNamespace(reader, ns)?.removalId;
+  return id === undefined ? { kind: 'absent' } : readErasure(reader, ns, id);
+}
+
+/** Returns the receipt of a removal whose round is complete, until that removal ends. */
+export function readRemovalReceipt(reader: StateReader, ns: string): ErasureStatus | undefined {
+  const { number = 0, removalId = 0 } = readNamespace(reader, ns) ?? {};
+  const erasure = readPendingErasure(reader, number, removalId);
+  if (!erasure?.receipt) return undefined;
+  return { ...statusOf(reader, ns, erasure), ...erasure.receipt, state: 'done', forks: erasure.forks };
+}
+
 export function readPendingErasure(reader: StateReader, number: number, id: number): Erasure | undefined {
   return readRow<Erasure>(reader, erasureKey(Table.erasures, number, id));
 }
@@ -148,6 +167,7 @@ export function statusOf(reader: StateReader, ns: string, erasure: Erasure): Era
     nodes: [],
     ...(givenUp && { givenUp }),
   };
+  if (erasure.receipt) return { ...status, state: 'rewriting', nodes: erasure.receipt.nodes };
   const waiting = snapshots ? 'rewriting' : 'queued';
   if (erasure.phase === 'marks') return { ...status, state: waiting, nodes: snapshots ?? [] };
   if (erasure.phase !== 'files') return { ...status, state: 'removing' };
@@ -188,17 +208,23 @@ export function awaitsSnapshots({ phase, snapshots }: Erasure): boolean {
  * history is incomplete, and the filter may name the erased person.
  */
 export function hasErasedNothing(
-  { versions, isInLog }: Erasure,
+  { versions, isInLog, isRemoval }: Erasure,
   ns: Pick<NamespaceRow, 'compactedThrough' | 'erasedThrough'> | undefined,
   { historyFloor }: Pick<Counters, 'historyFloor'>,
 ): boolean {
+  if (isRemoval) return false;
   return (
     versions === 0 && !isInLog && Math.max(ns?.compactedThrough ?? 0, ns?.erasedThrough ?? 0) < historyFloor
   );
 }
 
 /** Whether rows that an erasure doesn't scan can still have its data. */
-export function hasUnscannedRows(reader: StateReader, ns: string, number: number): boolean {
+export function hasUnscannedRows(
+  reader: StateReader,
+  ns: string,
+  number: number,
+  drafts = namesWithDrafts(reader),
+): boolean {
   // An index that is being built or dropped can still contain ids and values of deleted objects.
-  return hasDraft(reader, ns) || readFieldIndexes(reader, number).some(({ state }) => state !== 'ready');
+  return drafts.has(ns) || readFieldIndexes(reader, number).some(({ state }) => state !== 'ready');
 }

@@ -45,7 +45,12 @@ export function draftNumbers(reader: StateReader): readonly number[] {
 
 /** Whether an incomplete fork to a namespace, or the history that a fork replaced, still has rows. */
 export function hasDraft(reader: StateReader, ns: string): boolean {
-  return draftNumbers(reader).some((number) => readDraft(reader, number)?.ns === ns);
+  return namesWithDrafts(reader).has(ns);
+}
+
+export function namesWithDrafts(reader: StateReader): ReadonlySet<string> {
+  const rows = reader.scan(tableRange(Table.drafts));
+  return new Set(Array.from(rows, ([, row]) => (decodeForkRow(row) as DraftRow).ns));
 }
 
 export function readOrigin(reader: StateReader, ns: number): NamespaceOrigin | undefined {
@@ -62,10 +67,17 @@ export function readMergedSeq(reader: StateReader, ns: number, fork: string): nu
 
 export function readLinks(
   reader: StateReader,
-  { ns, from = '', limit }: { readonly ns: string; readonly from?: string; readonly limit: number },
+  { ns, ...page }: { readonly ns: string; readonly from?: string; readonly limit: number },
 ): readonly ForkLink[] {
   const number = readNamespace(reader, ns)?.number;
-  if (number === undefined) return [];
+  return number === undefined ? [] : readLinksOf(reader, number, page);
+}
+
+export function readLinksOf(
+  reader: StateReader,
+  number: number,
+  { from = '', limit }: { readonly from?: string; readonly limit: number },
+): readonly ForkLink[] {
   const prefix = linkKey(number, '');
   const rows = reader.scan({ gte: linkKey(number, from), lt: prefixRange(prefix).lt, limit });
   return Array.from(rows, ([key, row]) => ({

@@ -22,6 +22,8 @@ export interface NamespaceRow {
   readonly trimmedThrough?: CommitSeq | undefined;
   /** The commit position of the newest change that an erasure has removed or altered. */
   readonly erasedThrough?: CommitSeq | undefined;
+  /** Set while the namespace is being removed: the id of that erasure. */
+  readonly removalId?: number | undefined;
 }
 
 export function readNamespace(reader: StateReader, name: string): NamespaceRow | undefined {
@@ -51,6 +53,7 @@ export function decodeNamespace(row: Uint8Array): NamespaceRow {
     historyBytes: bytes.remaining > 0 ? bytes.u64() : undefined,
     trimmedThrough: bytes.remaining > 0 ? (bytes.u64() as CommitSeq) : undefined,
     erasedThrough: bytes.remaining > 0 ? (bytes.u64() as CommitSeq) : undefined,
+    removalId: bytes.remaining >= 8 ? bytes.u64() : undefined,
   };
   bytes.expectEnd('a namespace row');
   return namespace;
@@ -77,5 +80,7 @@ export function encodeNamespace(row: NamespaceRow): Uint8Array {
     writer.u64(row.trimmedThrough ?? 0);
   }
   if (erasedThrough !== undefined) writer.u64(erasedThrough);
+  // A removal sets all earlier fields.
+  if (row.removalId !== undefined) writer.u64(row.removalId);
   return writer.finish();
 }

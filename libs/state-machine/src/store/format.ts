@@ -10,6 +10,7 @@ export const Table = {
   erasureRound: 0x05,
   restores: 0x06,
   rules: 0x07,
+  forgottenNames: 0x0a,
   heads: 0x10,
   versions: 0x11,
   changes: 0x12,

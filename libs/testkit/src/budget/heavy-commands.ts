@@ -144,6 +144,8 @@ export const HEAVY_USES: Readonly<Record<Command['kind'], Uses>> = {
     'a parent': (group) => erase(group, RUNS_NS, { tags: { thread: 'lead-widest' } }),
     'large objects': (group) => erase(group, LARGE_NS, {}),
   },
+  removal: { begins: (group) => void group.succeed({ kind: 'removal', ns: RUNS_NS }) },
+  forget: { ownership: (group) => void group.succeed({ kind: 'forget', ns: RUNS_NS, generation: 0 }) },
   erasureRound: {
     opens: (group) => void group.succeed({ kind: 'erasureRound', round: 1, nodes: [], costMs: 1 }),
   },

@@ -128,11 +128,17 @@ export function viewOf(
       region,
       erased_at: formatTime(erasedMs),
     })),
-    not_covered: versions === 0 ? [...NOT_COVERED, 'filter'] : NOT_COVERED,
+    not_covered: notCovered(erasure),
     forks,
     ...(erasure.givenUp && { restore_points_given_up: givenUpViews(erasure.givenUp) }),
   };
   return { ...view, receipt };
+}
+
+function notCovered({ versions, forks }: ErasureStatus): readonly string[] {
+  const isRemoval = forks !== undefined;
+  if (isRemoval) return NOT_COVERED.filter((place) => place !== 'streams');
+  return versions === 0 ? [...NOT_COVERED, 'filter'] : NOT_COVERED;
 }
 
 /** A node has confirmed when the last of its shards has. */

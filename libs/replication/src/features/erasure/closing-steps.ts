@@ -12,6 +12,8 @@ export interface ClosingStepsOptions {
   readonly writer: Pick<MetaWriter, 'refreshed' | 'writeNamespace'>;
   /** Returns the status of all nodes that respond. */
   readonly gather: () => Promise<readonly NodeStatus[]>;
+  /** Continues a removal that has its receipt. */
+  readonly endRemoval: (replica: Replica, ns: string) => Promise<void>;
 }
 
 /** Removes the filters and marks of erasures before their round, and turns them into receipts after it. */
@@ -27,10 +29,12 @@ export class ClosingSteps {
     await inBatches(withMarks, (pending) => this.removeMarks(replica, pending));
     if (withMarks.length === due.length) return;
     await this.options.writer.refreshed();
+    const removed = due.filter(({ erasure }) => erasure.receipt);
+    await inBatches(removed, ({ ns }) => this.options.endRemoval(replica, ns));
     const cleared: PendingErasure[] = [];
     const uncleared = new Set<string>();
     for (const pending of due) {
-      if (pending.erasure.phase !== 'files' || uncleared.has(pending.ns)) continue;
+      if (pending.erasure.phase !== 'files' || pending.erasure.receipt || uncleared.has(pending.ns)) continue;
       if (await this.clearOtherGroups(replica, pending)) cleared.push(pending);
       else uncleared.add(pending.ns);
     }

@@ -3,7 +3,7 @@ import {
   type ErasureRound,
   isRoundOpen,
   NOTHING_ERASED,
-  pendingErasures,
+  type PendingErasure,
   readErasureRound,
 } from '#state-machine';
 import type { BackupPort } from '../snapshots/backup-port';
@@ -13,11 +13,13 @@ import type { Directory } from '../../cluster/directory';
 import type { Scrubbing } from '../../cluster/documents';
 import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-status';
 import { isNoRoom } from '../../disk/no-room';
+import { isMoved } from '../../errors';
 import type { LogStore } from '../../ports';
 import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
 import { isScrubbedIn, scrubbingKey } from '../../cluster/earlier-groups';
 import type { DerivedData } from './derived-data';
+import { queuePages } from './erasure-queue';
 import { StateRewriter, type StateRewriterOptions } from './state-rewriter';
 
 export interface DataEraserOptions extends StateRewriterOptions {
@@ -122,7 +124,7 @@ export class DataEraser {
       if (this.stopped) return;
       await work().catch((error: unknown) => {
         // The node's status reports a wait for room.
-        if (!this.stopped && !isNoRoom(error))
+        if (!this.stopped && !isNoRoom(error) && !isMoved(error))
           this.options.onWarning('erasing moved or deleted data failed; retrying', error as Error);
       });
     }
@@ -209,7 +211,7 @@ export class DataEraser {
 
   /** Backups stay: any client can start an erasure, and must not cause the rewriting of all backups. */
   private async erase(replica: Replica, round: ErasureRound): Promise<void> {
-    const { snapshots, driver } = this.options;
+    const { snapshots, driver, clock } = this.options;
     const { group } = replica;
     const { index, number, since } = round;
     if (driver.get(group) !== replica) return;
@@ -222,8 +224,9 @@ export class DataEraser {
     // The log then only has filters, which are not worth the restore points of other namespaces.
     const isEmpty = since === NOTHING_ERASED;
     if (progress.step === 'copies') {
-      const removals = isEmpty ? [] : removalsOf(replica, round);
       if (!(await this.rewriteState(replica, index))) return;
+      const queue = queuePages(replica, clock, () => !this.stopped && driver.get(group) === replica);
+      const removals = isEmpty ? [] : await removalsOf(queue, group, round);
       if (!(await this.removeCopies(group, removals, progress))) return;
     }
     const keepsLog = isEmpty && (snapshots.trimmableTo(group) ?? index) < index;
@@ -284,17 +287,22 @@ function lastIndexOf(scrubbings: readonly Scrubbing[]): LogIndex {
 }
 
 /** The objects have left the snapshots before the round, but snapshots from the time of an erasure have its filter. */
-function removalsOf({ store, group }: Replica, { number, index, since }: ErasureRound): readonly Removal[] {
+async function removalsOf(
+  queue: AsyncIterable<readonly PendingErasure[]>,
+  group: GroupId,
+  { number, index, since }: ErasureRound,
+): Promise<readonly Removal[]> {
   const removals = new Map<string, Pick<Removal, 'ns' | 'of'> & { readonly fromSeq: number }>();
-  for (const { ns, erasure, isEmpty } of pendingErasures(store)) {
-    if (erasure.phase !== 'files' || erasure.round !== number) continue;
-    // An older release has dropped the filter without rewriting the snapshots, so the objects can't be found.
-    const isUnknown = erasure.snapshots === undefined && !isEmpty;
-    const of = isUnknown ? 'namespace' : 'filters';
-    const key = `${of} ${ns}`;
-    const fromSeq = Math.min(isUnknown ? since : erasure.id, removals.get(key)?.fromSeq ?? Infinity);
-    removals.set(key, { ns, of, fromSeq });
-  }
+  for await (const page of queue)
+    for (const { ns, erasure, isEmpty } of page) {
+      if (erasure.phase !== 'files' || erasure.round !== number) continue;
+      // An older release has dropped the filter without rewriting the snapshots, so the objects can't be found.
+      const isUnknown = erasure.snapshots === undefined && !isEmpty;
+      const of = isUnknown ? 'namespace' : 'filters';
+      const key = `${of} ${ns}`;
+      const fromSeq = Math.min(isUnknown ? since : erasure.id, removals.get(key)?.fromSeq ?? Infinity);
+      removals.set(key, { ns, of, fromSeq });
+    }
   return [...removals.values()].map(({ ns, of, fromSeq }) => ({
     ns,
     of,

@@ -11,6 +11,8 @@ export interface RewriteRequest {
     readonly ns: string;
     readonly ids: readonly number[];
     readonly groups: readonly GroupId[];
+    /** Whether all rows of the namespace are erased. */
+    readonly isRemoval?: boolean | undefined;
     /** If the erasures have matched nothing: the groups whose logs may have refused writes that match. */
     readonly logs?: readonly GroupId[] | undefined;
   }[];

@@ -8,7 +8,7 @@ import type { BackupPort } from '../snapshots/backup-port';
 import type { SnapshotEvents, SnapshotsPart } from '../snapshots/snapshots-part';
 import { DataEraser } from './data-eraser';
 import { type DerivedData, DerivedLeftovers } from './derived-data';
-import { Erasures } from './erasures';
+import { Erasures, type ErasuresOptions } from './erasures';
 import { SnapshotErasures } from './snapshot-erasures';
 
 export interface ErasureSettings {
@@ -49,6 +49,7 @@ export function erasurePart(
     snapshots: archive,
   }: ErasureSettings,
   { stored, operations }: SnapshotsPart,
+  endRemoval: ErasuresOptions['endRemoval'],
 ): ErasurePart {
   const { host, log, admin } = context;
   const eraser = new DataEraser({
@@ -69,6 +70,7 @@ export function erasurePart(
     roundsPerDay: erasureRoundsPerDay,
     gather: () => admin.gather(FOR_ERASURE),
     snapshots,
+    endRemoval,
     countSnapshots: (group) =>
       archive.records().filter(({ parts }) => parts.some((part) => part.group === group)).length,
     takeSnapshot: () => operations.take('base'),

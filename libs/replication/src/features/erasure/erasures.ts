@@ -7,15 +7,14 @@ import {
   isRoundOpen,
   nextRoundMs,
   type PendingErasure,
-  pendingErasures,
   readErasureRound,
+  readPendingErasure,
   readRules,
   roundCostMs,
   Rules,
 } from '#state-machine';
 import { joinGivenUp } from '../../cluster/earlier-groups';
 import { expectedMembers } from '../../cluster/expected-members';
-import { moved } from '../../errors';
 import type { NodeTime } from '../../group/log-time';
 import type { Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
@@ -23,6 +22,7 @@ import { REWRITING_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
 import { ClosingSteps, type ClosingStepsOptions, isSettled } from './closing-steps';
 import type { RewriteRequest, RewriteResponse } from './erasure-messages';
+import { type ChosenErasure, queuePages, RoundChoice } from './erasure-queue';
 import { ErasureSteps, type ErasureStepsOptions, inBatches } from './erasure-steps';
 import { RowRemovals } from './row-removals';
 import type { SnapshotErasures } from './snapshot-erasures';
@@ -37,18 +37,9 @@ export interface ErasuresOptions extends ErasureStepsOptions, ClosingStepsOption
   readonly takeSnapshot: () => Promise<unknown>;
 }
 
-/** The erasures of a group that have removed their rows, and those among them that can take a step. */
-interface Queue {
-  readonly waiting: readonly PendingErasure[];
-  readonly closing: readonly PendingErasure[];
-}
-
 const SNAPSHOT_PAUSE_MS = 3_000;
-const QUEUE_PAGE = 256;
 /** A long queue is read less often, so that waiting erasures take about a hundredth of the leader's time. */
 const PAUSE_PER_ERASURE_MS = 2;
-/** One request names all erasures of a round, and must fit into a frame. */
-const ERASURES_PER_ROUND = 20_000;
 
 /**
  * Carries out the erasures of the groups that this node leads:
@@ -101,49 +92,43 @@ export class Erasures {
     const waiting = await this.advanceQueue(replica, situation);
     if (isRoundOpen(round)) return this.confirmRound(replica, round);
     this.snapshots.delete(replica);
-    if (waiting === undefined || (await this.advanceSnapshots(replica, waiting, { isDue, situation })))
-      return;
+    if (waiting === undefined) return;
+    if (waiting > 0 && (await this.advanceSnapshots(replica, { isDue, situation }))) return;
     if (isDue && this.steps.leads(replica) && readErasureRound(replica.store).nextSince !== undefined)
       await this.proposeRound(replica, round, expectedMembers(this.options.directory.nodes));
   }
 
-  /** Takes the closing steps. Returns the erasures that still wait, or `undefined` during a pause. */
-  private async advanceQueue(replica: Replica, situation: string): Promise<Queue['waiting'] | undefined> {
+  /** Takes the closing steps. Returns the number of erasures that have waited, or `undefined` during a pause. */
+  private async advanceQueue(replica: Replica, situation: string): Promise<number | undefined> {
     const { clock } = this.options;
     const pause = this.pauses.get(replica);
     if (pause?.situation === situation && clock.monotonicMs() < pause.untilMs) return undefined;
-    const { waiting, closing } = await this.readQueue(replica);
-    this.pauses.set(replica, {
-      situation,
-      untilMs: clock.monotonicMs() + waiting.length * PAUSE_PER_ERASURE_MS,
-    });
-    if (closing.length === 0) return waiting;
-    await this.closing.take(replica, closing);
-    return (await this.readQueue(replica)).waiting;
+    const startMs = clock.monotonicMs();
+    let waiting = 0;
+    for await (const page of this.waitingPages(replica)) {
+      const closing = page.filter((pending) => hasClosingStep(replica.store, pending));
+      waiting += page.length;
+      await this.closing.take(replica, closing);
+    }
+    this.pauses.set(replica, { situation, untilMs: startMs + waiting * PAUSE_PER_ERASURE_MS });
+    return waiting;
   }
 
-  /** Also finds the removals that another leader or another group has begun. */
-  private async readQueue(replica: Replica): Promise<Queue> {
-    const waiting: PendingErasure[] = [];
-    const closing: PendingErasure[] = [];
-    const removing = new Set<string>();
-    for (let after: PendingErasure | undefined; this.steps.leads(replica);) {
-      const page = pendingErasures(replica.store, { after, limit: QUEUE_PAGE });
+  /** Yields the erasures that have removed their rows. Starts the others, which another leader or group may have begun. */
+  private async *waitingPages(replica: Replica): AsyncGenerator<readonly PendingErasure[]> {
+    let removingIn: string | undefined;
+    for await (const page of queuePages(replica, this.options.clock, () => this.steps.leads(replica))) {
+      const waiting: PendingErasure[] = [];
       for (const pending of page) {
         if (isRemoving(pending.erasure)) {
-          removing.add(pending.ns);
+          removingIn = pending.ns;
           this.removals.add(replica, pending.ns);
         }
         // It must not complete while an earlier erasure still removes the same data.
-        if (removing.has(pending.ns)) continue;
-        waiting.push(pending);
-        if (hasClosingStep(replica.store, pending)) closing.push(pending);
+        if (pending.ns !== removingIn) waiting.push(pending);
       }
-      if (page.length < QUEUE_PAGE) return { waiting, closing };
-      after = page.at(-1);
-      await new Promise<void>((resolve) => this.options.clock.soon(resolve));
+      yield waiting;
     }
-    throw moved();
   }
 
   /**
@@ -152,49 +137,54 @@ export class Erasures {
    */
   private async advanceSnapshots(
     replica: Replica,
-    waiting: readonly PendingErasure[],
     { isDue, situation }: { readonly isDue: boolean; readonly situation: string },
   ): Promise<boolean> {
     const { directory, writer } = this.options;
-    if (waiting.length === 0 || directory.commandLevel < REWRITING_LEVEL) return false;
+    if (directory.commandLevel < REWRITING_LEVEL) return false;
     await writer.refreshed();
-    if (!this.steps.leads(replica)) return true;
-    const all = waiting.filter(
-      ({ ns }) => isSettled(directory, replica.group, ns) && replica.proposals.accepts(ns),
-    );
-    const begun = all.filter(
-      ({ erasure, isBlocked }) => erasure.phase === 'marks' && erasure.snapshots && !isBlocked,
-    );
-    const { number } = readErasureRound(replica.store);
-    const hasErasures = begun.length > 0 || all.some(({ erasure }) => erasure.round > number);
+    const choice = new RoundChoice();
+    let hasBegun = false;
+    let newestRound = 0;
+    for await (const page of this.waitingPages(replica)) {
+      for (const pending of page) {
+        const { ns, erasure, isBlocked } = pending;
+        if (erasure.receipt || !isSettled(directory, replica.group, ns) || !replica.proposals.accepts(ns))
+          continue;
+        newestRound = Math.max(newestRound, erasure.round);
+        if (isBlocked) continue;
+        hasBegun ||= erasure.phase === 'marks' && erasure.snapshots !== undefined;
+        if (awaitsSnapshots(erasure)) choice.offer(pending);
+      }
+    }
+    const hasErasures = hasBegun || newestRound > readErasureRound(replica.store).number;
     // A steady flow of new erasures must not delay the round indefinitely.
     const admitsMore = isDue && !(hasErasures && this.chosenIn.get(replica) === situation);
-    const due = (admitsMore ? all : begun)
-      .filter(({ erasure, isBlocked }) => awaitsSnapshots(erasure) && !isBlocked)
-      .sort((left, right) => left.erasure.id - right.erasure.id)
-      .slice(0, ERASURES_PER_ROUND);
+    const due = choice.result().filter((chosen) => admitsMore || chosen.hasBegun);
     if (due.length > 0) await this.rewriteSnapshots(replica, due);
     this.chosenIn.set(replica, situation);
-    return begun.length + due.length > 0;
+    return hasBegun || due.length > 0;
   }
 
-  private async rewriteSnapshots(replica: Replica, due: readonly PendingErasure[]): Promise<void> {
+  private async rewriteSnapshots(replica: Replica, due: readonly ChosenErasure[]): Promise<void> {
     const { directory, snapshots } = this.options;
     const request = this.rewriteRequest(replica, due);
     const nodes = expectedMembers(directory.nodes);
     const results = await Promise.all(nodes.map(({ member }) => snapshots.request(member, request)));
-    await inBatches(due, async (pending) => {
-      const report = this.reportOf(pending, nodes, results);
-      if (report) await this.steps.take(replica, pending.ns, pending.erasure.id, report);
+    await inBatches(due, async ({ ns, number, id, isEmpty }) => {
+      const erasure = this.steps.leads(replica) && readPendingErasure(replica.store, number, id);
+      const report = erasure && this.reportOf({ ns, erasure, isEmpty }, nodes, results);
+      if (report) await this.steps.take(replica, ns, id, report);
     });
   }
 
-  private rewriteRequest({ group, applied }: Replica, due: readonly PendingErasure[]): RewriteRequest {
+  private rewriteRequest({ group, applied }: Replica, due: readonly ChosenErasure[]): RewriteRequest {
     const idsOf = new Map(due.map(({ ns }): [string, number[]] => [ns, []]));
-    for (const { ns, erasure } of due) idsOf.get(ns)?.push(erasure.id);
+    for (const { ns, id } of due) idsOf.get(ns)?.push(id);
+    const removed = new Set(due.filter(({ isRemoval }) => isRemoval).map(({ ns }) => ns));
     const withMatches = new Set(due.filter(({ isEmpty }) => !isEmpty).map(({ ns }) => ns));
     const namespaces = Array.from(idsOf, ([ns, ids]) => {
       const groups = [group, ...(this.options.directory.namespaces.get(ns)?.visited ?? [])];
+      if (removed.has(ns)) return { ns, ids, groups, isRemoval: true };
       return withMatches.has(ns) ? { ns, ids, groups } : { ns, ids, groups: [], logs: groups };
     });
     return { group, index: applied, namespaces };
@@ -202,7 +192,7 @@ export class Erasures {
 
   /** Returns `undefined` if the erasure has recorded these results. */
   private reportOf(
-    { ns, erasure, isEmpty }: PendingErasure,
+    { ns, erasure, isEmpty }: Pick<PendingErasure, 'ns' | 'erasure' | 'isEmpty'>,
     nodes: readonly NodeConfirmation[],
     results: readonly (RewriteResponse | undefined)[],
   ): ErasureReport | undefined {

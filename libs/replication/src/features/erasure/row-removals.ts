@@ -3,6 +3,9 @@ import type { Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import type { ErasureSteps } from './erasure-steps';
 
+/** Further namespaces wait in the state, until the leader reads the queue again. */
+const NAMESPACES_AT_ONCE = 4_096;
+
 /** Removes the rows of new erasures, with namespaces taking turns. It never reads or waits for the queued erasures. */
 export class RowRemovals {
   private readonly namespaces = new WeakMap<Replica, Set<string>>();
@@ -23,7 +26,8 @@ export class RowRemovals {
 
   /** Starts on a namespace that may have rows to remove. */
   add(replica: Replica, ns: string): void {
-    this.namespaces.set(replica, (this.namespaces.get(replica) ?? new Set<string>()).add(ns));
+    const namespaces = this.namespaces.get(replica) ?? new Set<string>();
+    if (namespaces.size < NAMESPACES_AT_ONCE) this.namespaces.set(replica, namespaces.add(ns));
     this.resume(replica);
   }
 

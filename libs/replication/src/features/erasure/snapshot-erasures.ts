@@ -121,11 +121,16 @@ export class SnapshotErasures {
 
   private async run(job: Job, { group, namespaces }: RewriteRequest): Promise<void> {
     const { remove, regionPolicy, member, clock, onWarning } = this.options;
-    const removals = namespaces.map(({ ns, ids, groups }): Removal => ({
+    const removals = namespaces.map(({ ns, ids, groups, isRemoval }): Removal => ({
       ns,
       // The filter must not leave the regions of a pin, and no row of the namespace belongs outside of them.
-      of: regionPolicy.allows(group, member) ? this.sourceOf(job, { group, ns }, ids) : 'namespace',
-      mayBeIn: (part) => groups.includes(part.group),
+      of:
+        !isRemoval && regionPolicy.allows(group, member)
+          ? this.sourceOf(job, { group, ns }, ids)
+          : 'namespace',
+      // A later part has only the removal itself, or a new namespace of that name.
+      mayBeIn: (part) =>
+        isRemoval && part.group === group ? part.index <= job.index : groups.includes(part.group),
     }));
     job.notBeforeMs = Infinity;
     try {

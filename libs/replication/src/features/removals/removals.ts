@@ -1,0 +1,128 @@
+import {
+  type ErasureStatus,
+  type GroupId,
+  META_GROUP,
+  type Provenance,
+  RESERVED_NAMESPACE_PREFIX,
+  StateError,
+} from '#contracts';
+import { evaluateRead, readRemovalReceipt } from '#state-machine';
+import { parseStored } from '../../cluster/documents';
+import type { NodeContext } from '../../cluster/node-context';
+import { isMoved, noLeader } from '../../errors';
+import { refuseUnsupported } from '../../group/command-rules';
+import { isLeaderless } from '../../group/leader-patience';
+import type { Replica } from '../../group/replica';
+import { needsLeader, readFrom } from '../../group/replica-reads';
+import { REMOVALS_LEVEL } from '../../protocol/levels';
+import type { NamespaceOperations } from '../namespaces/namespace-operations';
+
+/** Operators' requests to remove whole namespaces. They work on every node, also outside of a region pin. */
+export interface RemovalOperations {
+  /** Resolves once the namespace is empty for clients and refuses writes. Returns a removal in progress unchanged. */
+  start(ns: string, provenance?: Provenance): Promise<ErasureStatus>;
+  /** Returns the removal in progress, else the newest receipt. */
+  get(ns: string): Promise<ErasureStatus | undefined>;
+}
+
+/** The namespace of the meta group that has the receipts. They expire, because a name can identify a person. */
+const RECEIPTS = 'admin://removals';
+const RECEIPT_SECONDS = 30 * 86_400;
+const TIMEOUT_MS = 5_000;
+const ROUTE_AGAIN_MS = 50;
+const READ = { consistency: { kind: 'linearizable' }, timeoutMs: TIMEOUT_MS } as const;
+
+/** Begins and ends removals. In between, a removal is an ordinary erasure of its group. */
+export class Removals implements RemovalOperations {
+  constructor(
+    private readonly context: NodeContext,
+    private readonly namespaces: Pick<NamespaceOperations, 'remove'>,
+  ) {}
+
+  async start(ns: string, provenance?: Provenance): Promise<ErasureStatus> {
+    const { directory, forwarding, writer } = this.context;
+    if (ns.startsWith(RESERVED_NAMESPACE_PREFIX))
+      throw new StateError('namespace_denied', `Namespaces under ${RESERVED_NAMESPACE_PREFIX} are reserved.`);
+    await writer.refreshed();
+    const command = { kind: 'removal', ns, provenance } as const;
+    refuseUnsupported(command, directory.commandLevel);
+    const outcome = await this.inGroupOf(ns, (group) => forwarding.submit(group, command, TIMEOUT_MS));
+    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    const removal = await this.get(ns);
+    if (removal === undefined) throw new Error('a removal has ended without a receipt');
+    return removal;
+  }
+
+  async get(ns: string): Promise<ErasureStatus | undefined> {
+    const { directory, driver, forwarding, writer } = this.context;
+    await writer.refreshed();
+    if (directory.commandLevel < REMOVALS_LEVEL) return undefined;
+    const request = { kind: 'removal', ns } as const;
+    const { outcome } = await this.inGroupOf(ns, (group) => {
+      const replica = driver.get(group);
+      const isLocal = replica !== undefined && !needsLeader(replica, READ);
+      return isLocal ? readFrom(replica, request, READ, this.context) : forwarding.read(group, request, READ);
+    });
+    if (outcome.kind === 'erasure') return outcome.erasure;
+    await writer.refreshed();
+    return this.storedReceipt(ns);
+  }
+
+  /**
+   * Stores the receipt, deletes the settings, and accepts writes again. Without its settings the empty namespace may move,
+   * and the leader of its next group continues. The leader repeats this call until the removal has ended.
+   */
+  async end(replica: Replica, ns: string): Promise<void> {
+    const { directory, writer, clock } = this.context;
+    if (!replica.proposals.accepts(ns)) return;
+    // A deposed leader must not delete the settings of a later namespace with this name.
+    await replica.readLinearizable(() => undefined, clock.monotonicMs() + TIMEOUT_MS);
+    const receipt = readRemovalReceipt(replica.store, ns);
+    if (receipt === undefined) return;
+    if (this.storedReceipt(ns)?.id !== receipt.id) await this.storeReceipt(ns, receipt);
+    if (directory.namespaces.get(ns)?.dropped === false) await this.namespaces.remove(ns);
+    const document = directory.namespaces.get(ns);
+    if (document !== undefined) {
+      const { group, movingTo, erasing, scrubbing, visited } = document;
+      const isSettled =
+        group === replica.group && movingTo === undefined && erasing.length + scrubbing.length === 0;
+      if (!isSettled) return;
+      if (visited.length > 0) await writer.writeNamespace({ ...document, visited: [], confined: undefined });
+    }
+    const command = { kind: 'removal', ns, ends: receipt.id } as const;
+    await replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + TIMEOUT_MS });
+  }
+
+  private storedReceipt(ns: string): ErasureStatus | undefined {
+    const meta = this.context.driver.get(META_GROUP);
+    if (meta === undefined) throw noLeader();
+    const stored = evaluateRead(meta.store, { kind: 'get', ns: RECEIPTS, id: ns });
+    return stored.kind === 'object' ? (parseStored(stored.json).body['receipt'] as ErasureStatus) : undefined;
+  }
+
+  private storeReceipt(ns: string, receipt: ErasureStatus): Promise<void> {
+    const bodyJson = JSON.stringify({ receipt });
+    return this.context.writer.write({
+      kind: 'write',
+      ns: RECEIPTS,
+      operations: [
+        { op: 'put', id: ns, type: 'object', bodyJson, tags: {}, parents: [], ttlSeconds: RECEIPT_SECONDS },
+      ],
+    });
+  }
+
+  /** Waits for a move or an election. Unlike the router, it also works outside of the namespace's regions. */
+  private async inGroupOf<Result>(ns: string, run: (group: GroupId) => Promise<Result>): Promise<Result> {
+    const { routing, clock } = this.context;
+    const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
+    for (;;) {
+      try {
+        return await run(routing.groupOf(ns));
+      } catch (error) {
+        if (!isMoved(error) && !isLeaderless(error)) throw error;
+        if (clock.monotonicMs() >= deadlineMs) throw noLeader();
+      }
+      await new Promise<void>((resolve) => clock.after(ROUTE_AGAIN_MS, resolve));
+    }
+  }
+}
