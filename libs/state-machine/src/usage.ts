@@ -4,7 +4,7 @@ import { ApplyBatch } from './apply-batch';
 import { readApplied } from './rows/counters';
 import { Table } from './store/format';
 import { namespaceKey, namespacePrefix, prefixRange } from './store/keys';
-import { decodeNamespace, readNamespace } from './rows/namespaces';
+import { decodeNamespace, type NamespaceRow, readNamespace } from './rows/namespaces';
 import type { Digest } from './rows/object-row';
 import type { StateReader, WriteSet } from './store/state-reader';
 import type { Steps } from './store/steps';
@@ -68,8 +68,7 @@ export class UsageMeter {
   private changes: readonly StreamChange[] | undefined;
 
   /** Returns `undefined` if streams remain to be counted. The next call continues. */
-  read(reader: StateReader, ns: string): Usage | undefined {
-    const row = readNamespace(reader, ns);
+  read(reader: StateReader, row: NamespaceRow | undefined): Usage | undefined {
     if (row === undefined) return NO_USAGE;
     const totals = this.totals.get(row.number) ?? this.begin(row.number);
     if (totals.next !== undefined) {
@@ -98,10 +97,16 @@ export class UsageMeter {
   private begin(ns: number): StreamTotals {
     // A write may be waiting for disk space, with changes that were collected without this namespace.
     this.changes = undefined;
-    if (this.totals.size >= COUNTED_NAMESPACES) this.totals.clear();
+    if (this.totals.size >= COUNTED_NAMESPACES) this.makeRoom();
     const totals = { usage: NO_USAGE, next: namespacePrefix(Table.streams, ns) };
     this.totals.set(ns, totals);
     return totals;
+  }
+
+  /** Many small namespaces must not displace one whose writes would wait while its streams are counted again. */
+  private makeRoom(): void {
+    for (const [ns, { usage }] of this.totals) if (usage.streams < PAGE_STREAMS) this.totals.delete(ns);
+    if (this.totals.size >= COUNTED_NAMESPACES / 2) this.totals.clear();
   }
 }
 

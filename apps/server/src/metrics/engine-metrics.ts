@@ -40,7 +40,7 @@ export interface EngineObserver {
   corruptionFound(): void;
   /** Sets the source of the gauges; scrapes omit them until then. */
   readGauges(gauges: () => EngineGauges): void;
-  readQuotas(report: () => Promise<readonly QuotaReport[]>): void;
+  readQuotas(report: () => readonly QuotaReport[]): void;
   readRuns(report: () => Promise<RunsReport>): void;
 }
 
@@ -116,7 +116,7 @@ export class EngineMetrics implements EngineObserver {
     this.gauges = gauges;
   }
 
-  readQuotas(report: () => Promise<readonly QuotaReport[]>): void {
+  readQuotas(report: () => readonly QuotaReport[]): void {
     registerQuotaMetrics(this.registry, () => (this.gauges ? report() : Promise.resolve([])));
   }
 

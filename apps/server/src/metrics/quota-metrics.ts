@@ -2,10 +2,7 @@ import { Gauge, type Registry } from 'prom-client';
 import { QUOTA_RESOURCES, type QuotaReport } from '#replication';
 
 /** Registers the limits and the usage of the namespaces that `report` returns. */
-export function registerQuotaMetrics(
-  registry: Registry,
-  report: () => Promise<readonly QuotaReport[]>,
-): void {
+export function registerQuotaMetrics(registry: Registry, report: () => readonly QuotaReport[]): void {
   // Both gauges, and concurrent scrapes, share one report.
   let running: Promise<readonly QuotaReport[]> | undefined;
   const gauge = (name: string, help: string, part: 'quota' | 'usage'): Gauge =>
@@ -15,7 +12,7 @@ export function registerQuotaMetrics(
       labelNames: ['ns', 'resource'],
       registers: [registry],
       async collect(): Promise<void> {
-        const reports = await (running ??= report().finally(() => (running = undefined)));
+        const reports = await (running ??= Promise.resolve(report()).finally(() => (running = undefined)));
         this.reset();
         for (const one of reports)
           for (const resource of QUOTA_RESOURCES)

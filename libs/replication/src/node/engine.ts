@@ -18,6 +18,7 @@ import type { ForkOperations } from '../features/forks/fork-operations';
 import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { RemovalOperations } from '../features/removals/removals';
+import type { SearchOperations } from '../features/search/search-part';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
 import type { TimeOperations } from '../features/time/time-part';
 import type { Shortage } from '../protocol/disk-reports';
@@ -99,6 +100,7 @@ export interface Engine {
   readonly instance: string;
   /** For queues in front of the engine, so that the node reports their waits with its own. */
   readonly queues: QueueOptions;
+  readonly search: SearchOperations;
   readonly access: AccessDocuments;
   readonly disk: Pick<DiskAccount, 'keptBytes' | 'refusalOfFile'>;
   readonly cluster: ClusterOperations;

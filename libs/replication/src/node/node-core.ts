@@ -138,7 +138,13 @@ export class NodeCore implements NodePart {
   }
 
   status(): Partial<NodeStatus> {
-    return { disk: this.context.disk.status() };
+    const { disk, directory } = this.context;
+    const status = disk.status();
+    // The status reaches all regions, which only have the names of namespaces with documents.
+    const waits = status.waits.map(({ ns, ...wait }) =>
+      ns !== undefined && directory.namespaces.has(ns) ? { ns, ...wait } : wait,
+    );
+    return { disk: { ...status, waits } };
   }
 
   private newContext(): CoreContext {
@@ -323,7 +329,7 @@ export class NodeCore implements NodePart {
         limits: replicaLimits,
         homeGroups: directory.homeGroups,
         lease: { promiseMs, inheritedUntilMs: identity.begun ? clock.monotonicMs() + promiseMs : -Infinity },
-        acceptsLease: (ns) => directory.leased.has(ns),
+        acceptsLease: (ns) => directory.settingsOf(ns)?.reads === 'lease',
         commandLevel: () => directory.commandLevel,
         stagesOf: (replica) => parts.flatMap((part) => part.stage?.(replica) ?? []),
         isSkipped: (group, entry) => this.isSkipped(group, entry),

@@ -20,8 +20,10 @@ import { type RemovalsPart, removalsPart } from '../features/removals/removals-p
 import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { type ReservationsPart, reservationsPart } from '../features/reservations/reservations-part';
 import { retentionPart } from '../features/retention/retention-part';
+import { Reviews } from '../features/reviews/reviews';
 import { rulesPart } from '../features/rules/rules-part';
 import { runMetricsPart, type RunMetricsPart } from '../features/runs/run-metrics-part';
+import { type SearchOperations, searchPart } from '../features/search/search-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
 import { type TimeOperations, timePart } from '../features/time/time-part';
@@ -40,6 +42,7 @@ export interface Features {
     readonly snapshots: SnapshotsPart['operations'];
     readonly claims: ClaimsPart['operations'];
     readonly watches: ChangesPart['operations'];
+    readonly search: SearchOperations;
     readonly quotas: QuotasPart['operations'];
     readonly runs: RunMetricsPart['operations'];
     readonly shortagesOf: ReservationsPart['shortagesOf'];
@@ -56,8 +59,10 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const snapshots = snapshotsPart(context, settings);
   const changes = changesPart(context, settings);
   const claims = claimsPart(context);
-  const quotas = quotasPart(context, settings);
-  const runMetrics = runMetricsPart(context);
+  const search = searchPart(context);
+  const reviews = new Reviews(context);
+  const quotas = quotasPart(context, settings, reviews);
+  const runMetrics = runMetricsPart(context, reviews);
   const reservations = reservationsPart(context);
   const moves = movesPart(context, reservations.copies);
   const namespaces = namespacesPart(context, moves);
@@ -74,6 +79,9 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       snapshots,
       changes,
       claims,
+      search,
+      // Before the parts whose work it finds.
+      reviews,
       runMetrics,
       rulesPart(context),
       // Quotas refuse single operations, so they come before the stages that combine them.
@@ -83,8 +91,8 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       reservations,
       // The last stage that delays commands, so that it sees the commands as they enter the log.
       fairnessPart(context, settings.observer),
-      retentionPart(context, settings, (group) => snapshots.stored.trimmableTo(group)),
-      indexesPart(context, settings, reservations.copies),
+      retentionPart(context, settings, (group) => snapshots.stored.trimmableTo(group), reviews),
+      indexesPart(context, settings, reservations.copies, reviews),
       moves,
       namespaces,
       membershipPart(context, settings, namespaces.operations, reservations.members),
@@ -110,6 +118,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       snapshots: snapshots.operations,
       claims: claims.operations,
       watches: changes.operations,
+      search: search.operations,
       quotas: quotas.operations,
       runs: runMetrics.operations,
       shortagesOf: reservations.shortagesOf,

@@ -1,6 +1,6 @@
 // Counts the unfinished runs of a namespace for metrics. The state may change between two steps, so the results are estimates.
 import { encodeUtf8 } from '#codec';
-import { RUN_IDS, RUN_TYPES } from '#contracts';
+import { RUN_IDS, RUN_TYPES, UNFINISHED_STATUSES } from '#contracts';
 import { findValue } from '../json/json-spans';
 import { readVersion } from '../query/matches';
 import { HeadRow, readLabels } from '../rows/head-row';
@@ -19,10 +19,18 @@ const PAGE_ROWS = 200;
 export type RunCounts = Readonly<Record<'queued' | 'running' | 'waiting' | 'paused', number>>;
 export const NO_RUNS: RunCounts = { queued: 0, running: 0, waiting: 0, paused: 0 };
 
+/** Reads at most one key for each status. */
+export function hasUnfinishedRuns(reader: StateReader, ns: number): boolean {
+  const exists = (prefix: Uint8Array): boolean =>
+    [...reader.scan({ limit: 1, ...prefixRange(prefix) })].length > 0;
+  return (
+    exists(typeKey(ns, encodeUtf8(RUN_TYPES.run), NO_VALUE)) &&
+    UNFINISHED_STATUSES.some((status) => exists(tagPrefix(ns, 'status', status, RUN_IDS.run)))
+  );
+}
+
 /** Reads only the keys of the tag index. */
 export function* countRuns(reader: StateReader, ns: number): Steps<RunCounts> {
-  const runs = typeKey(ns, encodeUtf8(RUN_TYPES.run), NO_VALUE);
-  if ([...reader.scan({ ...prefixRange(runs), limit: 1 })].length === 0) return NO_RUNS;
   function* count(tag: string, value: string): Steps<number> {
     let sum = 0;
     for (const keys of pagesOf(reader, tagPrefix(ns, tag, value, RUN_IDS.run))) {

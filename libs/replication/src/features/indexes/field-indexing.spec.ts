@@ -3,10 +3,12 @@
  * yet. Method: real documents in a real meta state, which the directory may lag behind, and a real state of the group.
  */
 import { type Command, groupId, META_GROUP } from '#contracts';
+import { readNamespace } from '#state-machine';
 import { applyNext, MemoryStateStore } from '#testkit';
 import { Directory } from '../../cluster/directory';
 import { META_NAMESPACES, namespaceBody, type NamespaceDocument, NO_SETTINGS } from '../../cluster/documents';
 import { DEFAULT_GROUP } from '../../group/default-group';
+import { NamespaceOwnership } from '../../group/namespace-ownership';
 import { FieldIndexing, type IndexedReplica } from './field-indexing';
 
 const NS = 'agent://indexed';
@@ -15,7 +17,6 @@ let meta: MemoryStateStore;
 let store: MemoryStateStore;
 let directory: Directory;
 let isAccepted: boolean;
-let indexing: FieldIndexing;
 let refreshes: number;
 beforeEach(() => {
   meta = new MemoryStateStore();
@@ -23,15 +24,6 @@ beforeEach(() => {
   directory = new Directory();
   isAccepted = true;
   refreshes = 0;
-  indexing = new FieldIndexing({
-    directory,
-    rowsPerStep: 128,
-    refreshed: () => {
-      refreshes += 1;
-      directory.refresh(meta);
-      return Promise.resolve();
-    },
-  });
 });
 
 function run(to: MemoryStateStore, command: Command): void {
@@ -62,14 +54,26 @@ function fill(count: number): void {
   run(store, { kind: 'write', ns: NS, operations });
 }
 
-const due = (more: Partial<IndexedReplica> = {}): Promise<Command | undefined> =>
-  indexing.due({
+function refreshed(): Promise<void> {
+  refreshes += 1;
+  directory.refresh(meta);
+  return Promise.resolve();
+}
+
+/** Returns the first command of a new leader. */
+async function due(more: Partial<IndexedReplica> = {}): Promise<Command | undefined> {
+  const replica = {
     group: DEFAULT_GROUP,
     isReadyLeader: true,
     store,
+    ownership: new NamespaceOwnership(DEFAULT_GROUP, new Map()),
     proposals: { accepts: () => isAccepted },
     ...more,
-  });
+  };
+  const indexing = new FieldIndexing(replica, { directory, rowsPerStep: 128, refreshed });
+  indexing.review(NS, readNamespace(store, NS));
+  return (await indexing.due())[0];
+}
 
 test('proposes the missing index, then the steps of its build, then nothing', async () => {
   fill(300);
@@ -94,7 +98,7 @@ test('proposes the missing index, then the steps of its build, then nothing', as
 test('does not remove an index whose settings it has not read yet', async () => {
   set(['$.a']);
   run(store, { kind: 'indexes', ns: NS, paths: ['$.a'] });
-  expect(directory.indexed.size).toBe(0);
+  expect(directory.namespaces.size).toBe(0);
   expect(await due()).toBeUndefined();
   expect(refreshes).toBe(1);
   expect(await due()).toBeUndefined();

@@ -1,16 +1,30 @@
 import { type BuildCommand, type IndexesCommand, META_GROUP } from '#contracts';
-import { allFieldIndexes, type FieldIndex, isSamePath, parseSingularPath } from '#state-machine';
+import {
+  type FieldIndex,
+  isSamePath,
+  type NamespaceRow,
+  parseSingularPath,
+  readFieldIndexes,
+  readNamespace,
+} from '#state-machine';
 import type { Directory } from '../../cluster/directory';
 import type { Proposals } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
+import { Backlog } from '../reviews/backlog';
+import type { Reviewer } from '../reviews/group-review';
 
 /** Maximum size of the objects that one command processes. */
 const BYTES_PER_STEP = 262_144;
 
+/** Maximum number of namespaces that take a step at the same time. */
+export const ROUND_NAMESPACES = 64;
+
 const NO_PATHS: readonly string[] = [];
 
+export type IndexStep = IndexesCommand | BuildCommand;
+
 /** The parts of a replica that are used here. */
-export type IndexedReplica = Pick<Replica, 'group' | 'isReadyLeader' | 'store'> & {
+export type IndexedReplica = Pick<Replica, 'group' | 'isReadyLeader' | 'ownership' | 'store'> & {
   readonly proposals: Pick<Proposals, 'accepts'>;
 };
 
@@ -27,49 +41,76 @@ export interface FieldIndexingOptions {
  * the meta group; the indexes and the progress of their builds are in the group's own state. A leader compares the two
  * and proposes the next step, so after a crash or a change of leader the work continues.
  */
-export class FieldIndexing {
-  constructor(private readonly options: FieldIndexingOptions) {}
+export class FieldIndexing implements Reviewer {
+  private readonly backlog = new Backlog();
 
-  /**
-   * Returns the command that a leader should propose next, if any. The builds of the `waiting` namespaces are left out.
-   * Rejects if the settings can't be read.
-   */
-  async due(
-    replica: IndexedReplica,
-    waiting?: ReadonlySet<string>,
-  ): Promise<IndexesCommand | BuildCommand | undefined> {
-    if (replica.group === META_GROUP || !replica.isReadyLeader) return undefined;
-    if (this.difference(replica) !== undefined) {
-      // Don't undo settings that this node has not read yet: an index takes long to build again.
-      await this.options.refreshed();
-      const difference = this.difference(replica);
-      if (difference !== undefined) return difference;
-    }
-    for (const [ns, indexes] of allFieldIndexes(replica.store)) {
-      const isDone = indexes.every(({ state }) => state === 'ready');
-      if (!isDone && !waiting?.has(ns) && this.mayChange(replica, ns))
-        return { kind: 'build', ns, limit: this.options.rowsPerStep, limitBytes: BYTES_PER_STEP };
-    }
-    return undefined;
+  constructor(
+    private readonly replica: IndexedReplica,
+    private readonly options: FieldIndexingOptions,
+  ) {}
+
+  review(ns: string, row: NamespaceRow | undefined): void {
+    if (this.stepOf(ns, row) === undefined) return;
+    if (row === undefined) this.backlog.names.add(ns);
+    else this.backlog.add(ns);
   }
 
-  private difference(replica: IndexedReplica): IndexesCommand | undefined {
-    const known = allFieldIndexes(replica.store);
-    const names = new Set([...known.keys(), ...this.options.directory.indexed]);
+  /**
+   * Returns the commands that a leader should propose next, at most one for each namespace. The `waiting` namespaces are
+   * left out. Rejects if the settings can't be read.
+   */
+  async due(waiting?: ReadonlySet<string>): Promise<readonly IndexStep[]> {
+    if (!this.replica.isReadyLeader) return [];
+    const round = this.nextRound(waiting);
+    if (round.every(({ kind }) => kind === 'build')) return round;
+    // Don't undo settings that this node has not read yet: an index takes long to build again.
+    await this.options.refreshed();
+    return round.flatMap(({ ns }) => this.stepOf(ns, readNamespace(this.replica.store, ns)) ?? []);
+  }
+
+  /** Small namespaces share a round, which has about the work of one full step. All take turns. */
+  private nextRound(waiting?: ReadonlySet<string>): readonly IndexStep[] {
+    const { store, proposals } = this.replica;
+    const { names } = this.backlog;
+    this.backlog.refill(store);
+    const round: IndexStep[] = [];
+    let work = 0;
     for (const ns of names) {
-      if (!this.mayChange(replica, ns)) continue;
-      const paths = this.options.directory.namespaces.get(ns)?.settings.indexes ?? NO_PATHS;
-      if (!isAsSet(known.get(ns) ?? [], paths)) return { kind: 'indexes', ns, paths };
+      if (waiting?.has(ns)) continue;
+      const row = readNamespace(store, ns);
+      const step = this.stepOf(ns, row);
+      if (step === undefined) names.delete(ns);
+      if (step === undefined || !proposals.accepts(ns)) continue;
+      round.push(step);
+      if (step.kind === 'build' && row)
+        work += Math.max(row.objects / step.limit, row.bytes / step.limitBytes);
+      if (work >= 1 || round.length === ROUND_NAMESPACES) break;
     }
-    return undefined;
+    for (const { ns } of round) {
+      names.delete(ns);
+      names.add(ns);
+    }
+    return round;
+  }
+
+  private stepOf(ns: string, row: NamespaceRow | undefined): IndexStep | undefined {
+    const { directory, rowsPerStep } = this.options;
+    // An index creates its namespace. That of a pattern would bring back every deleted one.
+    const exists = row !== undefined || directory.namespaces.get(ns)?.dropped === false;
+    if (!exists || !this.mayChange(ns)) return undefined;
+    const known = row === undefined ? [] : readFieldIndexes(this.replica.store, row.number);
+    const paths = directory.settingsOf(ns)?.indexes ?? NO_PATHS;
+    if (!isAsSet(known, paths)) return { kind: 'indexes', ns, paths };
+    if (known.every(({ state }) => state === 'ready')) return undefined;
+    return { kind: 'build', ns, limit: rowsPerStep, limitBytes: BYTES_PER_STEP };
   }
 
   /** Whether the replica's group serves the namespace and will continue to. */
-  private mayChange(replica: IndexedReplica, ns: string): boolean {
+  private mayChange(ns: string): boolean {
+    const { group, ownership } = this.replica;
     const document = this.options.directory.namespaces.get(ns);
-    const isSettled =
-      document === undefined || (document.group === replica.group && document.movingTo === undefined);
-    return isSettled && replica.proposals.accepts(ns);
+    const isSettled = document === undefined || (document.group === group && document.movingTo === undefined);
+    return isSettled && group !== META_GROUP && ownership.stateOf(ns) === 'owned';
   }
 }
 

@@ -1,5 +1,6 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import type { Reviews } from '../reviews/reviews';
 import { Quotas, type QuotasOptions } from './quotas';
 
 export interface QuotasPart extends NodePart {
@@ -10,7 +11,8 @@ export interface QuotasPart extends NodePart {
 export function quotasPart(
   context: NodeContext,
   { defaultQuota }: Pick<QuotasOptions, 'defaultQuota'>,
+  reviews: Reviews,
 ): QuotasPart {
-  const quotas = new Quotas({ ...context, defaultQuota, groupOf: (ns) => context.routing.groupOf(ns) });
+  const quotas = new Quotas({ ...context, defaultQuota, reviews });
   return { operations: quotas, stage: (replica) => quotas.stage(replica) };
 }

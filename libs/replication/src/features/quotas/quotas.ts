@@ -1,45 +1,43 @@
 import { stampCommand } from '#codec';
-import { type GroupId, RESERVED_NAMESPACE_PREFIX } from '#contracts';
-import { type Digest, type Usage, UsageMeter } from '#state-machine';
+import { RESERVED_NAMESPACE_PREFIX } from '#contracts';
+import { type Digest, readNamespace, type Usage, UsageMeter } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
-import { type Quota, QUOTA_RESOURCES } from '../../cluster/documents';
+import type { Quota } from '../../cluster/documents';
 import { encodeWithinLimit, growsData } from '../../group/command-rules';
 import type { Driver } from '../../group/driver';
 import type { NextStage, Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
-import type { Clock } from '../../ports';
+import type { Reviewer } from '../reviews/group-review';
+import type { Reviews } from '../reviews/reviews';
+import { FullestNamespaces, fullestOf, type QuotaReport } from './fullest-namespaces';
 import { exceedsAllowance } from './quota';
 import { QuotaGate } from './quota-gate';
 
-/** A report examines this many recently written namespaces, and as many configured ones. It contains the fullest. */
-const EXAMINED_NAMESPACES = 1_000;
-const REPORTED_NAMESPACES = 100;
-const REPORT_TIMEOUT_MS = 2_000;
+export type { QuotaReport };
 
 export interface QuotasOptions {
   /** Applies to each resource for which a namespace has no limit of its own. */
   readonly defaultQuota?: Quota | undefined;
-  readonly directory: Pick<Directory, 'namespaces'>;
-  readonly groupOf: (ns: string) => GroupId;
+  readonly directory: Pick<Directory, 'namespaces' | 'settingsOf'>;
   readonly driver: Driver;
-
-  readonly clock: Clock;
+  readonly reviews: Reviews;
   readonly digest: Digest;
 }
 
-export interface QuotaReport {
-  readonly ns: string;
-  readonly quota: Quota;
-  readonly usage: Usage;
+interface UsageReviewer extends Reviewer {
+  readonly fullest: FullestNamespaces;
 }
 
 /** Enforces and reports the quotas of the namespaces that this node leads. */
 export class Quotas {
   private readonly meters = new WeakMap<Replica, UsageMeter>();
-  private readonly written = new Set<string>();
-  private reported: readonly QuotaReport[] = [];
+  private readonly reviewerOf: (replica: Replica) => UsageReviewer | undefined;
 
-  constructor(private readonly options: QuotasOptions) {}
+  constructor(private readonly options: QuotasOptions) {
+    this.reviewerOf = options.reviews.register((replica, reviewAgain) =>
+      this.newReviewer(replica, reviewAgain),
+    );
+  }
 
   /** Returns the stage that rejects a replica's proposals with `quota_exceeded`. Deletions pass it at once. */
   stage(replica: Replica): Stage {
@@ -85,7 +83,6 @@ export class Quotas {
             bytes: undefined,
           });
         }
-        if (this.written.size < EXAMINED_NAMESPACES) this.written.add(command.ns);
         // A dry run decides by the time in the bytes, which must be the leader's.
         if (bytes !== undefined) stampCommand(bytes, replica.time.nowMs());
         const encoded = bytes ?? encodeWithinLimit(command, replica.time.nowMs());
@@ -95,43 +92,42 @@ export class Quotas {
   }
 
   /** Returns the namespaces that are closest to their quotas. */
-  async report(): Promise<readonly QuotaReport[]> {
-    const { directory, driver, clock } = this.options;
-    const configured = [...directory.namespaces.values()].filter(({ settings }) => settings.quota);
-    const known = [...this.reported, ...configured.slice(0, EXAMINED_NAMESPACES)].map(({ ns }) => ns);
-    const names = [...new Set([...known, ...this.written])];
-    const deadlineMs = clock.monotonicMs() + REPORT_TIMEOUT_MS;
-    // All in the same queue, so that a report takes the share of one namespace.
-    const reports: QuotaReport[] = [];
-    for (const ns of names) {
-      const report = await driver.pageTurns
-        .read({ ns: '' }, deadlineMs, () => this.reportOf(ns))
-        .catch(() => undefined);
-      if (report) reports.push(report);
-      if (clock.monotonicMs() >= deadlineMs) break;
-    }
-    for (const ns of names) this.written.delete(ns);
-    reports.sort((left, right) => fullness(right) - fullness(left));
-    return (this.reported = reports.slice(0, REPORTED_NAMESPACES));
+  report(): readonly QuotaReport[] {
+    const { driver, reviews } = this.options;
+    reviews.tick();
+    return fullestOf(
+      [...driver.all()].flatMap((replica) => this.reviewerOf(replica)?.fullest.report() ?? []),
+    );
   }
 
-  private reportOf(ns: string): QuotaReport | undefined {
-    const replica = this.options.driver.get(this.options.groupOf(ns));
-    const quota = this.quotaOf(ns);
-    if (quota === undefined || replica?.proposals.accepts(ns) !== true) return undefined;
-    const usage = this.usageOf(replica, ns);
-    return usage && { ns, quota, usage };
+  private newReviewer(replica: Replica, reviewAgain: (name: string) => void): UsageReviewer {
+    const fullest = new FullestNamespaces(() => reviewAgain('*'));
+    return {
+      fullest,
+      review: (ns, row) => {
+        const exists = row !== undefined || this.options.directory.namespaces.get(ns)?.dropped === false;
+        const quota = exists && replica.ownership.stateOf(ns) === 'owned' ? this.quotaOf(ns) : undefined;
+        if (quota === undefined) return fullest.delete(ns);
+        const usage = this.meterOf(replica).read(replica.reader, row);
+        if (usage === undefined) reviewAgain(ns);
+        else fullest.set({ ns, quota, usage });
+      },
+    };
   }
 
   private quotaOf(ns: string): Quota | undefined {
     const { directory, defaultQuota } = this.options;
-    const own = directory.namespaces.get(ns)?.settings.quota;
+    const own = directory.settingsOf(ns)?.quota;
     if (own !== undefined) return { ...defaultQuota, ...own };
     return defaultQuota && !ns.startsWith(RESERVED_NAMESPACE_PREFIX) ? defaultQuota : undefined;
   }
 
   private usageOf(replica: Replica, ns: string): Usage | undefined {
-    return (this.meters.get(replica) ?? this.newMeter(replica)).read(replica.reader, ns);
+    return this.meterOf(replica).read(replica.reader, readNamespace(replica.reader, ns));
+  }
+
+  private meterOf(replica: Replica): UsageMeter {
+    return this.meters.get(replica) ?? this.newMeter(replica);
   }
 
   private newMeter(replica: Replica): UsageMeter {
@@ -144,8 +140,4 @@ export class Quotas {
     });
     return meter;
   }
-}
-
-function fullness({ quota, usage }: QuotaReport): number {
-  return Math.max(...QUOTA_RESOURCES.map((one) => usage[one] / Math.max(1, quota[one] ?? Infinity)));
 }

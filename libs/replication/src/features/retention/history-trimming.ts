@@ -1,42 +1,65 @@
 import type { TrimCommand } from '#contracts';
-import { type NamespaceRow, namespacesAfter, readNamespace } from '#state-machine';
+import { type NamespaceRow, readNamespace } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
 import type { Replica } from '../../group/replica';
 import { HISTORY_LEVEL } from '../../protocol/levels';
+import { Backlog } from '../reviews/backlog';
+import type { Reviewer } from '../reviews/group-review';
+import type { Reviews } from '../reviews/reviews';
 
-/** Namespaces that one tick checks. */
-const CHECKED_NAMESPACES = 256;
 /** Old changes after which counting starts in a namespace that no write has started it in, such as one of streams. */
 const UNCOUNTED_CHANGES = 10_000;
+/** Further namespaces wait in the backlog. */
+const DUE_NAMESPACES = 1_024;
 const STEP = { limit: 256, limitBytes: 4_194_304 } as const;
+
+interface Progress extends Reviewer {
+  /** Namespaces that exceed their bytes by a directory that may be outdated. */
+  readonly found: Backlog;
+  readonly due: Set<string>;
+}
 
 /** Finds the namespaces whose history exceeds its bytes. They take turns, so that a busy one delays no other. */
 export class HistoryTrimming {
-  private readonly progress = new WeakMap<Replica, { after: string; readonly due: Set<string> }>();
+  private readonly progressOf: (replica: Replica) => Progress | undefined;
 
   constructor(
-    private readonly directory: Pick<Directory, 'commandLevel' | 'namespaces'>,
+    private readonly directory: Pick<Directory, 'commandLevel' | 'settingsOf'>,
     private readonly defaultBytes: number,
     /** Resolves once the directory is current. */
     private readonly refreshed: () => Promise<void>,
-  ) {}
+    reviews: Reviews,
+  ) {
+    this.progressOf = reviews.register((): Progress => {
+      const found = new Backlog();
+      return {
+        found,
+        due: new Set(),
+        review: (ns, row) => {
+          if (row !== undefined && this.exceeds(ns, row)) found.add(ns);
+        },
+      };
+    });
+  }
 
-  /** Checks the next namespaces of a group that this node leads. */
+  /** Makes the namespaces due that reviews have found in a group that this node leads. */
   async check(replica: Replica): Promise<void> {
-    if (this.directory.commandLevel < HISTORY_LEVEL || !replica.isReadyLeader) return;
-    const progress = this.progress.get(replica) ?? { after: '', due: new Set<string>() };
-    this.progress.set(replica, progress);
-    const page = namespacesAfter(replica.store, progress.after, CHECKED_NAMESPACES);
-    progress.after = page[CHECKED_NAMESPACES - 1]?.[0] ?? '';
-    const exceeding = page.filter(([ns, row]) => this.exceeds(ns, row));
+    const progress = this.progressOf(replica);
+    if (this.directory.commandLevel < HISTORY_LEVEL || progress === undefined) return;
+    const { found, due } = progress;
+    found.refill(replica.store);
+    const exceeding = [...found.names].slice(0, DUE_NAMESPACES - due.size);
     // An outdated directory could lack a higher limit.
     if (exceeding.length > 0) await this.refreshed();
-    for (const [ns] of exceeding) progress.due.add(ns);
+    for (const ns of exceeding) {
+      found.names.delete(ns);
+      due.add(ns);
+    }
   }
 
   /** Returns the next command, which must be proposed at once. */
   due(replica: Replica): TrimCommand | undefined {
-    const due = this.progress.get(replica)?.due ?? new Set<string>();
+    const due = this.progressOf(replica)?.due ?? new Set<string>();
     for (const ns of due) {
       due.delete(ns);
       const row = readNamespace(replica.store, ns);
@@ -59,6 +82,6 @@ export class HistoryTrimming {
   }
 
   private limitOf(ns: string): number {
-    return this.directory.namespaces.get(ns)?.settings.historyBytes ?? this.defaultBytes;
+    return this.directory.settingsOf(ns)?.historyBytes ?? this.defaultBytes;
   }
 }

@@ -1,5 +1,6 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import type { Reviews } from '../reviews/reviews';
 import { HistoryTrimming } from './history-trimming';
 import { LogTrimming, type LogTrimmingOptions, type LogTuning } from './log-trimming';
 import { Retention } from './retention';
@@ -16,12 +17,13 @@ export function retentionPart(
   context: NodeContext,
   settings: RetentionSettings,
   trimmableTo: LogTrimmingOptions['trimmableTo'],
+  reviews: Reviews,
 ): NodePart {
   const { directory, writer } = context;
   const { historyRetentionMs, historyRetentionCommits, historyRetentionBytes } = settings;
   const retention = new Retention({
     ...context,
-    trimming: new HistoryTrimming(directory, historyRetentionBytes, () => writer.refreshed()),
+    trimming: new HistoryTrimming(directory, historyRetentionBytes, () => writer.refreshed(), reviews),
     intervalMs: settings.housekeepingMs,
     retentionOf: (group) => {
       const { seconds, commits } = directory.groups.get(group)?.retention ?? {};

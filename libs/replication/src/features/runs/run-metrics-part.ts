@@ -2,7 +2,9 @@ import { RUN_IDS, UNFINISHED_STATUSES } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import type { Replica } from '../../group/replica';
-import { type RunBacklog, RunCensus } from './run-census';
+import type { Reviews } from '../reviews/reviews';
+import { RunCensus } from './run-census';
+import type { RunBacklog } from './unfinished-runs';
 
 export interface RunsReport extends RunBacklog {
   /** The runs that have finished while this node led their group, since its start. */
@@ -14,8 +16,8 @@ export interface RunMetricsPart extends NodePart {
 }
 
 /** Reports the runs of the groups that this node leads, so that the sum of all nodes has each run once. */
-export function runMetricsPart(context: NodeContext): RunMetricsPart {
-  const census = new RunCensus(context);
+export function runMetricsPart(context: NodeContext, reviews: Reviews): RunMetricsPart {
+  const census = new RunCensus(context, reviews);
   const outcomes = { done: 0, stopped: 0, failed: 0 };
   // A new or restarted leader first applies entries of earlier terms, which may have been counted. It proposes only afterwards.
   const proposingTerms = new WeakMap<Replica, number>();

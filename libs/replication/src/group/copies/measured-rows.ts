@@ -107,7 +107,7 @@ function* forkPages(state: () => StateReader, { ns, seq }: ForkSource, limitByte
   }
   const meter = new UsageMeter();
   let usage: Usage | undefined;
-  while ((usage = meter.read(state(), ns)) === undefined) yield NO_PAGE;
+  while ((usage = meter.read(state(), readNamespace(state(), ns))) === undefined) yield NO_PAGE;
   const namespace = readNamespace(state(), ns);
   // A fork of the past may consist of versions that were deleted since.
   const pastBytes = namespace !== undefined && seq < namespace.commitSeq ? (namespace.historyBytes ?? 0) : 0;
