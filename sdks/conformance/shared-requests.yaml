@@ -227,3 +227,11 @@
     - *first
     - *two-puts
     - { call: together, calls: [*get, *get] }
+
+- name: a call whose tenant has left the region during the request follows it alone
+  steps:
+    - *announcement
+    - answer:
+        results: [object: {}, { status: 451, code: region_not_allowed }]
+    - *ordinary
+  calls: [*first, *two-puts]

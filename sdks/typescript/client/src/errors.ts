@@ -53,6 +53,8 @@ export interface Problem {
   readonly region?: string;
   /** With `region_not_allowed`: the regions that may serve the request. */
   readonly allowed_regions?: readonly string[];
+  /** With `not_ready`: the regions that serve a namespace until it has moved to that of the node. */
+  readonly serving_regions?: readonly string[];
   /** With `lease_held`: the owner of the lease. */
   readonly owner?: string;
   /** With `lease_held`: the time at which the lease expires unless it is renewed, RFC 3339. */

@@ -78,6 +78,8 @@ export class SharedRequests {
 
     const { status, line } = outcome;
     if (isSuccess(status)) return { status, headers: outcome, json: this.parsed(line) };
+    // The namespace has left the node's region during the request.
+    if (status === 451) return sender.send(alone(), { signal });
     const error = apiError(problemOf({ status, headers: outcome }, line, this.settings.parseJson));
     // A write gets a new key, which is safe only if the result says that it had no effect.
     const isRepeatable = operation.op === 'get' ? isRetried(error) : status === 429 || status === 503;

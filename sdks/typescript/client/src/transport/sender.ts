@@ -16,6 +16,7 @@ import { checkedResponse, connectionError } from './failures.js';
 import { type Leader, LEADER_TIMEOUT_MS, Leaders } from './leaders.js';
 import { Outage } from './outage.js';
 import { Probes } from './probes.js';
+import { EndpointChoice, KnownRegions, referralOf } from './regions.js';
 import { textOf } from './response-body.js';
 import { sendWithTildePath } from './tilde-paths.js';
 import { TokenSource } from './token-source.js';
@@ -91,6 +92,9 @@ const RETRIED = new Set([408, 429, 502, 503, 504]);
 /** The longest time that a request waits for the other requests of its client, beyond its retries. */
 const OVERLOAD_PATIENCE_MS = 600_000;
 
+/** The retries of a request that two regions refer to each other. That lasts if its token excludes the pinned regions. */
+const REFERRAL_RETRIES = 6;
+
 /** Selects a node for each request and retries where that is safe. All views of a client share one sender. */
 export class Sender {
   /** The most calls that may share a request, as the nodes have announced it. */
@@ -100,6 +104,7 @@ export class Sender {
   private successes = 0;
   private readonly pool: EndpointPool;
   private readonly leaders: Leaders;
+  private readonly regions = new KnownRegions();
   private readonly outage: Outage;
   private readonly probes: Probes;
   private readonly watchdogs = new Map<string, Watchdog>();
@@ -167,8 +172,8 @@ export class Sender {
     const failovers = Math.min(this.pool.size - 1, this.settings.retry.maxRetries);
     const isUrgent = request.attemptMs !== undefined;
     const maxRetries = isUrgent ? failovers : this.settings.retry.maxRetries;
-    const rejectedBy = new Set<PooledEndpoint>();
-    let allowedRegions: readonly string[] | undefined;
+    const choice = new EndpointChoice(this.pool, this.regions, request.path);
+    let referrals = 0;
     let { retries = 0, token } = delivery;
     let timeouts = 0;
     const startMs = Date.now();
@@ -185,8 +190,7 @@ export class Sender {
       try {
         let response = leader && (await this.attemptLeader(leader, attempt));
         if (response === undefined) {
-          // If no endpoint qualifies, the best of all is used.
-          endpoint = this.pool.pick(rejectedBy, allowedRegions) ?? this.pool.first;
+          endpoint = choice.next();
           const timeoutMs = this.timeoutMs(request, retries);
           response = await this.attemptOnce(endpoint, attempt, { timeoutMs, mayLeave });
         }
@@ -196,9 +200,10 @@ export class Sender {
       } catch (error) {
         if (endpoint && (error instanceof RegionNotAllowedError || error instanceof CertificateError)) {
           // This node fails again, but another one may serve the request: retry there without a delay.
-          rejectedBy.add(endpoint);
-          if (error instanceof RegionNotAllowedError) allowedRegions = error.problem.allowed_regions;
-          if (this.pool.pick(rejectedBy, allowedRegions) === undefined) throw error;
+          if (choice.exclude(endpoint, error)) continue;
+          const mayRetry = referrals < Math.min(REFERRAL_RETRIES, this.settings.retry.maxRetries);
+          if (!mayRetry || !choice.resetIfReferredBack(error)) throw error;
+          await wait(backoffMs(++referrals, this.settings.retry), signal);
           continue;
         }
         if (error instanceof TimeoutError) timeouts++;
@@ -249,6 +254,8 @@ export class Sender {
   }
 
   private recordFailure(url: string, error: unknown): void {
+    // The node is healthy, and serves other namespaces.
+    if (referralOf(error)) return;
     // After 504, the node may be cut off from its cluster.
     const isUnavailable = error instanceof ApiError && (error.status === 502 || error.status === 504);
     if (error instanceof ConnectionError || error instanceof UnavailableError || isUnavailable)
@@ -312,7 +319,6 @@ export class Sender {
       });
       isStreaming = streams;
       watchdog?.end(deadline, true);
-      endpoint.region = response.headers.get('x-agentstate-region') ?? endpoint.region;
       this.pool.succeeded(baseUrl);
       this.leaders.learn(request, endpoint, response.headers);
       delivery.onSuccess?.(baseUrl);
@@ -321,6 +327,7 @@ export class Sender {
       watchdog?.end(deadline, cause instanceof ApiError);
       if (cause instanceof TimeoutError) request.onTimeout?.();
       const error = delivery.onFailure ? delivery.onFailure(cause) : cause;
+      this.regions.learn(request.path, error);
       this.recordFailure(endpoint.url, error);
       throw error;
     } finally {
@@ -335,6 +342,7 @@ export class Sender {
     const response = await this.transport.handleRequest(request).catch((error: unknown) => {
       throw deadline.reason ?? connectionError(endpoint.url, error);
     });
+    endpoint.region = response.headers.get('x-agentstate-region') ?? endpoint.region;
     const announced = Number(response.headers.get('x-agentstate-calls'));
     if (announced > 0) this.maxCalls = announced;
     return checkedResponse(endpoint, request, response, this.settings);

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 
 from .._answers import Urgency
 from .._token_failures import is_token_failure
@@ -12,11 +12,14 @@ from ..errors import ApiError, CertificateError, ConnectionError, RegionNotAllow
 from ..options import Retry
 from .endpoint_pool import EndpointPool, PooledEndpoint
 from .outage import Outage
+from .regions import EndpointChoice
 
 # After 408, 502 and 504, the outcome is unknown; the idempotency key makes a retry safe. 429 and 503 had no effect.
 _RETRIED = frozenset({408, 429, 502, 503, 504})
 # The longest time in seconds that a request waits for the other requests of its client, beyond its retries.
 _OVERLOAD_PATIENCE = 600.0
+# The retries of a request that two regions refer to each other. That lasts if its token excludes the pinned regions.
+_REFERRAL_RETRIES = 6
 
 
 def backoff(retry: int, options: Retry) -> float:
@@ -40,7 +43,7 @@ def is_transient(error: Exception) -> bool:
 class Attempts:
     """The attempts of one request."""
 
-    def __init__(self, pool: EndpointPool, retry: Retry, urgency: Urgency | None) -> None:
+    def __init__(self, pool: EndpointPool, choice: EndpointChoice, retry: Retry, urgency: Urgency | None) -> None:
         self._pool = pool
         self._retry = retry
         self._urgency = urgency
@@ -49,14 +52,12 @@ class Attempts:
         self._timeouts = 0
         self._started = time.monotonic()
         self._known_successes = pool.successes
-        self._rejected_by: set[PooledEndpoint] = set()
-        self._allowed_regions: Collection[str] | None = None
+        self._choice = choice
+        self._referrals = 0
 
     def endpoint(self) -> PooledEndpoint:
         """Returns the endpoint for the next attempt."""
-        # If no endpoint qualifies, the best of all is used.
-        qualified = self._pool.pick(self._rejected_by, self._allowed_regions) if self._rejected_by else None
-        return qualified or self._pool.best()
+        return self._choice.next()
 
     def may_leave(self) -> bool:
         """Whether the next attempt ends when its endpoint becomes silent.
@@ -82,12 +83,7 @@ class Attempts:
         """Returns the seconds until the next attempt, or raises the error if it is final."""
         if isinstance(error, (RegionNotAllowedError, CertificateError)):
             # This node fails again, but another one may serve the request: retry there without a delay.
-            self._rejected_by.add(endpoint)
-            if isinstance(error, RegionNotAllowedError):
-                self._allowed_regions = error.problem.get("allowed_regions")
-            if self._pool.pick(self._rejected_by, self._allowed_regions) is None:
-                raise error
-            return 0.0
+            return 0.0 if self._choice.exclude(endpoint, error) else self._referral_delay(error)
         is_retried = isinstance(error, ConnectionError) or (isinstance(error, ApiError) and error.status in _RETRIED)
         is_queued = self._is_queued(error)
         max_retries = self._retry.max_retries if self._urgency is None else self._failovers
@@ -98,6 +94,16 @@ class Attempts:
             raise error
         self._timeouts += isinstance(error, TimeoutError)
         self._retries += 1
+        return delay
+
+    def _referral_delay(self, error: Exception) -> float:
+        may_retry = self._referrals < min(_REFERRAL_RETRIES, self._retry.max_retries)
+        if not may_retry or not self._choice.reset_if_referred_back(error):
+            raise error
+        self._referrals += 1
+        delay = backoff(self._referrals, self._retry)
+        if self._urgency is not None and time.monotonic() + delay >= self._urgency.deadline:
+            raise error
         return delay
 
     def _is_queued(self, error: Exception) -> bool:

@@ -22,6 +22,7 @@ from .endpoint_pool import Destination, EndpointPool
 from .leaders import LEADER_TIMEOUT, Leader, Leaders
 from .outage import Outage
 from .probes import Probes
+from .regions import EndpointChoice, KnownRegions, referral_of
 from .tilde_paths import first_path, next_path
 from .token_source import TokenSource
 from .watchdog import Watchdog
@@ -42,6 +43,7 @@ class Retries:
         self._probes = Probes(carrier)
         self._pool = EndpointPool(settings.endpoints, settings.region, self._probes)
         self._leaders = Leaders(settings, lambda leader: carrier.runtime.start(partial(self._verify, leader)))
+        self._regions = KnownRegions()
         self._outage = Outage()
         self._watchdogs = carrier.runtime.Local(dict[str, Watchdog])
 
@@ -59,7 +61,8 @@ class Retries:
     async def _retry(
         self, carrier: Carrier, request: Request, timeout: float, failure: AgentStateError | None
     ) -> Answer:
-        attempts = Attempts(self._pool, self._settings.retry, request.urgency)
+        choice = EndpointChoice(self._pool, self._regions, request.path)
+        attempts = Attempts(self._pool, choice, self._settings.retry, request.urgency)
         if failure is not None:
             self._record_failure((endpoint := attempts.endpoint()).url, failure)
         while True:
@@ -130,6 +133,7 @@ class Retries:
                     delivery.unknown_attempts -= 1
                 if request.on_timeout and isinstance(error, TimeoutError):
                     request.on_timeout()
+                self._regions.learn(request.path, error)
                 self._record_failure(url, error)
                 path = next_path(endpoint, request, path, error)
             finally:
@@ -138,6 +142,9 @@ class Retries:
                     request.abort.on_end(lambda: None)
 
     def _record_failure(self, url: str, error: AgentStateError) -> None:
+        if referral_of(error):
+            # The node is healthy, and serves other namespaces.
+            return
         # After 504, the node may be cut off from its cluster.
         if isinstance(error, ConnectionError) or (isinstance(error, ApiError) and error.status in (502, 503, 504)):
             self._pool.failed(url)
@@ -169,10 +176,10 @@ class Retries:
         """Returns a successful response, and raises the error of any other."""
         status, headers, _ = response = endpoint.routes.check(request, response)
         self._on_response(headers)
+        endpoint.region = headers.get("x-agentstate-region", endpoint.region)
         if not 200 <= status < 300:
             error = redirect_error(endpoint.url, headers) if 300 <= status < 400 else response_error(*response)
             raise error if request.delivery is None else request.delivery.failed(endpoint.url, status, error)
-        endpoint.region = headers.get("x-agentstate-region", endpoint.region)
         self._pool.succeeded(endpoint.url)
         self._outage.end()
         self._leaders.learn(request, endpoint, headers)

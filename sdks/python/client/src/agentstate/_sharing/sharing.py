@@ -7,7 +7,7 @@ import time
 from .._answers import Answer, Request
 from .._carriers.chains import Chains
 from .._retries.retries import Retries
-from ..errors import AgentStateError, ApiError, ProtocolError, ServerError
+from ..errors import AgentStateError, ApiError, ProtocolError, RegionNotAllowedError, ServerError
 from ..options import Settings
 from .format import Outcome, failures, outcomes_of, part_of
 from .gathering import Gathering, Group, Member, Support
@@ -85,4 +85,5 @@ class Sharing:
         for member, outcome in zip(group.sent, outcomes, strict=True):
             # A write that gets another key must have had no effect.
             member.may_repeat = isinstance(outcome, ApiError) and (delivery.is_read or outcome.status in (429, 503))
-        return outcomes
+        # After 451, the namespace has left the node's region during the request. The call follows it alone.
+        return [None if isinstance(outcome, RegionNotAllowedError) else outcome for outcome in outcomes]
