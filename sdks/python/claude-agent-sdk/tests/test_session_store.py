@@ -248,3 +248,22 @@ async def test_only_the_deletion_of_a_whole_session_ends_its_runs(
     assert (await runs.get(run.id)).status == "stopped"
     await store().erase(KEY)
     assert await runs.list() == []
+
+
+async def test_an_erasure_includes_the_sessions_that_children_have_created(
+    client: AsyncClient, objects: AsyncNamespace, store: Open
+) -> None:
+    async def handle(run: Any) -> None:
+        if run.input == "parent":
+            return await run.call("research", "child")
+        for session in ("generated", "shared"):
+            await store().append({**KEY, "session_id": session}, entries("secret"))
+
+    await store().append({**KEY, "session_id": "shared"}, entries("earlier"))
+    runs = client.runs(objects.name)
+    worker = asyncio.create_task(runs.serve(handle, concurrency=2))
+    assert (await runs.wait((await runs.send("s", "parent")).id)).status == "done"
+    worker.cancel()
+    await asyncio.wait([worker])
+    await store().erase(KEY)
+    assert await objects.prefixes(prefix="p/").all() == ["shared"]

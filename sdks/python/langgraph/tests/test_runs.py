@@ -153,6 +153,18 @@ async def test_the_deletion_of_a_thread_ends_its_runs(either, ns, is_erased):
         assert [run.status for run in await runs.list()] == ([] if is_erased else ["stopped"])
 
 
+async def test_the_erasure_of_a_thread_includes_the_threads_of_its_children(client, ns):
+    async def delegate(state):
+        if state["messages"][-1].content == "hello":
+            await agentstate.current_run().call("research", {"messages": ["secret"]})
+
+    async with agentstate.AsyncClient() as own, serving(own, ns, chain(delegate)) as (runs, _):
+        parents = [await runs.wait((await runs.send(thread, HELLO)).id) for thread in ("ada", "bo")]
+        [spared] = await runs.list(parent=parents[1].id)
+        await AgentStateSaver(own, ns).aerase_thread("ada")
+    assert set(client.prefixes(ns, prefix="thread/")) == {"bo", spared.thread}
+
+
 def test_a_former_owner_ends_no_run(client, saver, ns):
     former, _ = saver.claim_write_ownership("t"), saver.claim_write_ownership("t")
     run = client.runs(ns).send("t", HELLO)

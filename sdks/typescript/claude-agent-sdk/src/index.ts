@@ -1,4 +1,11 @@
-import type { Client, Erasure, ErasureOptions, Namespace, StoredObject } from '@agentstate/client';
+import {
+  type Client,
+  currentRun,
+  type Erasure,
+  type ErasureOptions,
+  type Namespace,
+  type StoredObject,
+} from '@agentstate/client';
 import {
   activeAt,
   backfillLogs,
@@ -74,7 +81,8 @@ export class AgentStateSessionStore implements SessionStore {
       const fields = summary && summary.length <= SUMMARY_CHARACTERS ? { typescript_summary: summary } : {};
       const name = key.subpath || key.sessionId;
       const parent = key.subpath ? sessionPath(key) : segment(key.projectKey);
-      await log.commit({ text, name, fields, tags: { parent }, ...summaryOf(added, log.status) });
+      const tags = { parent, ...(!key.subpath && threadTag(log)) };
+      await log.commit({ text, name, fields, tags, ...summaryOf(added, log.status) });
       addChunk(index, key, added);
     });
   }
@@ -173,6 +181,12 @@ export function backfillSessions(client: Client, namespace: string = 'claude-age
     describe: (text, before) => summaryOf(entriesOf(text), before),
     warn: (message) => process.emitWarning(message),
   });
+}
+
+/** Names the thread whose run has created a session. The erasure of an ancestor finds the session by this tag. */
+function threadTag(log: SessionLog): Record<string, string> {
+  const thread = log.length > 0 ? log.head?.tags['run_thread'] : currentRun()?.thread;
+  return thread === undefined ? {} : { run_thread: thread };
 }
 
 function addChunk(index: TranscriptIndex, key: SessionKey, entries: SessionStoreEntry[]): void {

@@ -217,3 +217,22 @@ test('an append that has timed out does not follow a deletion', async () => {
   await store.delete(KEY);
   expect([(await late?.())?.status, await client.count(namespace)]).toEqual([422, 0]);
 });
+
+test('an erasure includes the sessions that children have created', async () => {
+  await open().append({ ...KEY, sessionId: 'shared' }, entries('earlier'));
+  const runs = client.runs(namespace);
+  const stop = new AbortController();
+  const worker = runs.serve(
+    async (run) => {
+      if (run.input === 'parent') return void (await run.call('research', 'child'));
+      for (const sessionId of ['generated', 'shared'])
+        await open().append({ ...KEY, sessionId }, entries('secret'));
+    },
+    { concurrency: 2, signal: stop.signal },
+  );
+  expect(await runs.wait((await runs.send('s', 'parent')).id)).toMatchObject({ status: 'done' });
+  stop.abort();
+  await worker;
+  await open().erase(KEY);
+  expect(await client.prefixes(namespace, { prefix: 'p/' }).all()).toEqual(['shared']);
+});

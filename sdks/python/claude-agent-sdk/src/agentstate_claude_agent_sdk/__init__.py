@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass, field
 from typing import NoReturn
 
-from agentstate import AsyncClient, Client, Erasure, StoredObject
+from agentstate import AsyncClient, Client, Erasure, StoredObject, current_run
 from agentstate.session_log import (
     CallOrder,
     Result,
@@ -195,9 +195,18 @@ async def _append(log: SessionLog, index: _TranscriptIndex, key: SessionKey, ent
         messages=messages_of(added),
         status=status_of(added, log.status),
         fields=fields,
-        tags={"parent": parent},
+        tags={"parent": parent, **({} if subpath else _thread_tag(log))},
     )
     index.add_chunk(key, added)
+
+
+def _thread_tag(log: SessionLog) -> dict[str, str]:
+    """Names the thread whose run has created a session. The erasure of an ancestor finds the session by this tag."""
+    if log.head is not None and log.length > 0:
+        thread = log.head.tags.get("run_thread")
+    else:
+        thread = run.thread if (run := current_run()) else None
+    return {"run_thread": thread} if thread else {}
 
 
 def _refuse_number(number: str) -> NoReturn:
