@@ -1,6 +1,6 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { createSigner } from 'fast-jwt';
-import { Client, deriveToken, type TokenLimits } from '#client';
+import { Client, ConfigurationError, deriveToken, mintToken, type TokenLimits } from '#client';
 import { Scratch } from '../../tools/launcher/scratch';
 import type { ServerProcess } from '../../tools/launcher/server-process';
 import { outcomeOf, sendAs } from '../launcher/token-requests';
@@ -104,4 +104,15 @@ test('revoking it revokes its children, but not its parent or its siblings', asy
     'ok',
     'ok',
   ]);
+});
+
+test('a token that the SDK mints has its claims', async () => {
+  const claims = { ns: 'a', ops: ['PUT'] } as const;
+  const secret = `${key.toString('base64url')}\n`;
+  const token = await mintToken(secret, claims);
+  expect([await put(token), await put(token, 'b')]).toEqual(['ok', 'namespace_denied']);
+  expect(await put(await mintToken(secret, { maxBytes: 1, ...claims }))).toBe('payload_too_large');
+  await expect(mintToken('c2hvcnQ=', claims)).rejects.toThrow(ConfigurationError);
+  for (const mistake of [{ ns: '' }, { region: 'eu' }, { ttlSeconds: 0 }])
+    await expect(mintToken(secret, { ...claims, ...mistake })).rejects.toThrow(ConfigurationError);
 });

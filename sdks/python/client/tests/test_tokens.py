@@ -68,3 +68,22 @@ def test_derived_token_has_its_limits(setup: dict[str, str], kind: str, is_async
 def test_mistakes_are_errors(setup: dict[str, str], kind: str, limits: dict[str, Any]) -> None:
     with pytest.raises(agentstate.ConfigurationError):
         agentstate.derive_token(setup[kind], **limits)
+
+
+def test_minted_token_has_its_claims(setup: dict[str, str]) -> None:
+    token = agentstate.mint_token(f"{KEY}\n", ns="t/a", ops=["GET", "PUT"], sub="ada", max_bytes=50)
+    with agentstate.Client(setup["url"], token=token) as client:
+        assert client.put("t/a", {"id": "a"}).by == "ada"
+        with pytest.raises(agentstate.PayloadTooLargeError):
+            client.put("t/a", {"id": "a", "body": "x" * 50})
+        with pytest.raises(agentstate.PermissionDeniedError):
+            client.put("t/other", {"id": "a"})
+
+
+@pytest.mark.parametrize(
+    "mistake", [{"key": "c2hvcnQ="}, {"key": None}, {"ns": ""}, {"sub": None}, {"region": "eu"}, {"ttl_seconds": 0}]
+)
+def test_no_token_is_minted_after_a_mistake(mistake: dict[str, Any]) -> None:
+    arguments: dict[str, Any] = {"key": KEY, "ns": "a", "ops": ["GET"], **mistake}
+    with pytest.raises(agentstate.ConfigurationError):
+        agentstate.mint_token(**arguments)

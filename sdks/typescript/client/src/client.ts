@@ -5,6 +5,13 @@ import type { Lease, LeaseRecord } from './lease/lease.js';
 import type { LeaseOptions } from './lease/options.js';
 import type { Mirror, MirrorOptions } from './mirror.js';
 import { type ClientParts, Namespace, pageOf, type Watched } from './namespace.js';
+import { NamespaceAdmin } from './namespace-admin.js';
+import type {
+  DeleteSettingsOptions,
+  NamespaceSettings,
+  SettingsOptions,
+  StoredSettings,
+} from './namespace-settings.js';
 import type {
   BatchOperation,
   BatchResult,
@@ -58,7 +65,7 @@ import { CONNECTION_DEFAULTS } from './watch/connection.js';
 import type { WatchOptions } from './watch/options.js';
 import { SharedConnection } from './watch/shared.js';
 import type { Claimed, ClaimOptions, WorkHandler, WorkOptions } from './work.js';
-import type { Erasure, ErasureOptions } from './erasure.js';
+import type { Erasure, ErasureOptions, RemovalOptions } from './erasure.js';
 
 /**
  * A client of AgentState. It needs no closing.
@@ -76,6 +83,7 @@ export class Client {
   readonly #options: ClientOptions;
   readonly #parts: ClientParts;
   readonly #token: ParentToken;
+  readonly #admin: NamespaceAdmin;
 
   /**
    * Creates a client from endpoints, options or both: `new Client('http://a')`,
@@ -92,6 +100,7 @@ export class Client {
     const settings = settingsOf(this.#options);
     const sender = new Sender(settings, transportFor(merged.fetch));
     this.#token = new ParentToken(settings.token);
+    this.#admin = new NamespaceAdmin(sender);
     this.#parts = {
       sender,
       requests: new SharedRequests(sender, settings),
@@ -344,6 +353,45 @@ export class Client {
   /** Returns the holder of a lease. Throws `NotFoundError` if no client holds it. */
   leaseHolder(ns: string, key: string, options?: CallOptions): Promise<LeaseRecord> {
     return this.namespace(ns).leaseHolder(key, options);
+  }
+
+  /** Lists the namespaces and patterns that have settings of their own. Needs a token with `ADMIN`. */
+  listSettings(options?: CallOptions): Promise<readonly StoredSettings[]> {
+    return this.#admin.listSettings(options);
+  }
+
+  /** Returns the own settings of a namespace or a pattern, or throws `NotFoundError`. Needs a token with `ADMIN`. */
+  getSettings(ns: string, options?: SettingsOptions): Promise<StoredSettings> {
+    return this.#admin.getSettings(ns, options);
+  }
+
+  /**
+   * Replaces all settings of a namespace, or of a pattern such as `t/eu/*`. Throws `ConflictError` if a region is outside
+   * the pin of an enclosing pattern. Needs a token with `ADMIN`.
+   */
+  setSettings(ns: string, settings: NamespaceSettings, options?: SettingsOptions): Promise<StoredSettings> {
+    return this.#admin.setSettings(ns, settings, options);
+  }
+
+  /**
+   * Deletes the settings of a namespace or a pattern, if it has any. The data and the history stay, and can move to other
+   * regions; {@link Client.removeNamespace} erases them. Needs a token with `ADMIN`.
+   */
+  deleteSettings(ns: string, options?: DeleteSettingsOptions): Promise<void> {
+    return this.#admin.deleteSettings(ns, options);
+  }
+
+  /**
+   * Erases everything of a namespace from the files of every node, and then deletes its own settings. Its writes fail until
+   * the receipt. Needs a token with `ADMIN`.
+   */
+  removeNamespace(ns: string, options?: RemovalOptions): Promise<Erasure> {
+    return this.#admin.remove(ns, options);
+  }
+
+  /** Returns the progress or the receipt of a namespace's last removal, or throws `NotFoundError`. Needs `ADMIN`. */
+  removal(ns: string, options?: RemovalOptions): Promise<Erasure> {
+    return this.#admin.removal(ns, options);
   }
 
   /**

@@ -63,6 +63,9 @@ export interface ErasedNode {
 export interface ErasureOptions extends CallOptions {
   /** Waits for the receipt, which needs every node to be up. Default false. */
   readonly wait?: boolean;
-  /** In `erase`: a thread whose runs are erased in addition to the matching objects. */
+  /** In `erase`: a thread whose runs are erased too, with their descendants and the conversations of those. */
   readonly runsOf?: string | undefined;
 }
+
+/** Options of `removeNamespace` and `removal`. */
+export type RemovalOptions = Omit<ErasureOptions, 'runsOf'>;

@@ -152,4 +152,19 @@ export type {
 } from './watch/events.js';
 export type { WatchOptions } from './watch/options.js';
 export type { Claimed, ClaimOptions, WorkHandler, WorkOptions, WorkResult } from './work.js';
-export type { DiskShortage, ErasedNode, Erasure, ErasureOptions, ErasureReceipt } from './erasure.js';
+export type {
+  DiskShortage,
+  ErasedNode,
+  Erasure,
+  ErasureOptions,
+  ErasureReceipt,
+  RemovalOptions,
+} from './erasure.js';
+export { mintToken, type TokenClaims } from './minting.js';
+export type {
+  DeleteSettingsOptions,
+  NamespaceSettings,
+  Quota,
+  SettingsOptions,
+  StoredSettings,
+} from './namespace-settings.js';

@@ -754,7 +754,7 @@ function checkCharacters(id: string): void {
     throw new ConfigurationError(`${JSON.stringify(id)} contains half of a character; use another id`);
 }
 
-function callHeaders(options: CallOptions | undefined): Record<string, string> {
+export function callHeaders(options: CallOptions | undefined): Record<string, string> {
   return options?.requestId === undefined ? {} : { 'x-request-id': options.requestId };
 }
 

@@ -27,14 +27,7 @@ export async function deriveToken(parent: string, limits: TokenLimits): Promise<
   const isDerived = parent.includes('~');
   const at = parent.lastIndexOf(isDerived ? '~' : '.') + 1;
   const link = base64url(utf8(JSON.stringify(restrictionOf(limits))));
-  const key = await crypto.subtle.importKey(
-    'raw',
-    utf8(parent.slice(at)),
-    { name: 'HMAC', hash: 'SHA-256' },
-    false,
-    ['sign'],
-  );
-  const proof = base64url(new Uint8Array(await crypto.subtle.sign('HMAC', key, utf8(link))));
+  const proof = await signatureOf(utf8(parent.slice(at)), link);
   return `${parent.slice(0, at)}${isDerived ? '' : '~'}${link}~${proof}`;
 }
 
@@ -66,10 +59,21 @@ function restrictionOf({ ns, ops, regions, ttlSeconds, ...others }: TokenLimits)
     throw new ConfigurationError(
       `"${unknown}" is not a limit of a token; use ns, ops, regions or ttlSeconds`,
     );
-  if (ttlSeconds !== undefined && !(Number.isFinite(ttlSeconds) && ttlSeconds > 0))
-    throw new ConfigurationError('ttlSeconds must be a positive number');
-  const exp = ttlSeconds === undefined ? undefined : Math.ceil(Date.now() / 1_000 + ttlSeconds);
+  const exp = ttlSeconds === undefined ? undefined : expiryAfter(ttlSeconds);
   return { ns: typeof ns === 'string' ? [ns] : ns, ops, regions, exp, nonce: randomId() };
+}
+
+export function expiryAfter(ttlSeconds: number): number {
+  if (!(Number.isFinite(ttlSeconds) && ttlSeconds > 0))
+    throw new ConfigurationError('ttlSeconds must be a positive number');
+  return Math.ceil(Date.now() / 1_000 + ttlSeconds);
+}
+
+export async function signatureOf(secret: Uint8Array<ArrayBuffer>, text: string): Promise<string> {
+  const key = await crypto.subtle.importKey('raw', secret, { name: 'HMAC', hash: 'SHA-256' }, false, [
+    'sign',
+  ]);
+  return base64url(new Uint8Array(await crypto.subtle.sign('HMAC', key, utf8(text))));
 }
 
 function isDerivable(token: string): boolean {
@@ -84,9 +88,9 @@ function isDerivable(token: string): boolean {
   }
 }
 
-const utf8 = (text: string): Uint8Array<ArrayBuffer> => new Uint8Array(new TextEncoder().encode(text));
+export const utf8 = (text: string): Uint8Array<ArrayBuffer> => new Uint8Array(new TextEncoder().encode(text));
 
-const base64url = (bytes: Uint8Array): string =>
+export const base64url = (bytes: Uint8Array): string =>
   btoa(String.fromCharCode(...bytes))
     .replaceAll('+', '-')
     .replaceAll('/', '_')

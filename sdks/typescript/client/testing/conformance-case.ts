@@ -133,6 +133,16 @@ export class Caller {
         return client.deleteMatching(ns, call['filter'] as object, options);
       case 'erase':
         return client.erase(ns, call['filter'] as object, options);
+      case 'rewind':
+        return client.rewind(ns, options);
+      case 'list_settings':
+        return client.listSettings();
+      case 'set_settings':
+        return client.setSettings(ns, call['settings'] as object, options);
+      case 'delete_settings':
+        return client.deleteSettings(ns, options).then(() => null);
+      case 'remove_namespace':
+        return client.removeNamespace(ns, options);
       case 'delete_all':
         return client.deleteAll(ns, options);
       case 'namespaces':

@@ -55,8 +55,21 @@ from .errors import (
     UnknownRouteError,
     WaitTimeoutError,
 )
-from .forks import Difference, DiffOptions, Fork, ForkOptions, ForkOrigin, Merge, MergeOptions, TimedPosition, Timeline
+from .forks import (
+    Difference,
+    DiffOptions,
+    Fork,
+    ForkOptions,
+    ForkOrigin,
+    Merge,
+    MergeOptions,
+    Rewind,
+    RewindOptions,
+    TimedPosition,
+    Timeline,
+)
 from .lease import AsyncClaimed, AsyncLease, Claimed, Lease
+from .minting import TokenClaims, mint_token
 from .mirror import AsyncMirror, Mirror, MirrorListener
 from .models import (
     BatchResult,
@@ -81,6 +94,7 @@ from .models import (
     Version,
     WatchEvent,
 )
+from .namespace_settings import NamespaceSettings, Quota, StoredSettings
 from .options import (
     BatchOptions,
     CallOptions,
@@ -198,6 +212,7 @@ __all__ = [
     "MirrorListener",
     "Namespace",
     "NamespaceNotEmptyError",
+    "NamespaceSettings",
     "NamespaceTotals",
     "NamespacesOptions",
     "NotFoundError",
@@ -216,12 +231,15 @@ __all__ = [
     "PutObject",
     "Query",
     "QueryOptions",
+    "Quota",
     "RateLimitedError",
     "ReadOptions",
     "RegionNotAllowedError",
     "ResyncEvent",
     "ResyncRequired",
     "Retry",
+    "Rewind",
+    "RewindOptions",
     "Run",
     "RunAnswer",
     "RunContext",
@@ -243,6 +261,7 @@ __all__ = [
     "ServerError",
     "StorageFullError",
     "StoredObject",
+    "StoredSettings",
     "Stream",
     "StreamExpiry",
     "StreamInfo",
@@ -253,6 +272,7 @@ __all__ = [
     "Timeline",
     "TimeoutError",
     "Token",
+    "TokenClaims",
     "TokenLimits",
     "UnavailableError",
     "UnknownRouteError",
@@ -270,5 +290,6 @@ __all__ = [
     "WriteOptions",
     "current_run",
     "derive_token",
+    "mint_token",
     "valid_output",
 ]

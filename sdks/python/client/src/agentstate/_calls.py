@@ -19,7 +19,7 @@ from ._input.numbers import finite_json
 from ._input.unicode import check_characters, well_formed_json
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError, ProtocolError
-from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, Timeline
+from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, Rewind, RewindOptions, Timeline
 from .models import (
     BatchResult,
     ClaimRecord,
@@ -51,7 +51,7 @@ _VERSIONS: TypeAdapter[list[Version]] = TypeAdapter(list[Version])
 _HITS: TypeAdapter[list[SearchHit]] = TypeAdapter(list[SearchHit])
 _CLAIMS: TypeAdapter[list[ClaimRecord]] = TypeAdapter(list[ClaimRecord])
 _DIFFERENCES: TypeAdapter[list[Difference]] = TypeAdapter(list[Difference])
-# Additional time for the response to a fork or merge, which may wait for others and copy much data.
+# Additional time for the response to a fork, merge or rewind, which may wait for others and copy much data.
 _COPY_SECONDS = 300.0
 _REQUEST_OPTIONS = frozenset({"at", "at_seq", "idempotency_key", "min_seq", "request_id"})
 DEFAULT_TTL_SECONDS = 30.0
@@ -277,6 +277,14 @@ def merge(ns: str, from_: str, on_conflict: str | None, options: BatchOptions) -
     """Applies the changes of a fork."""
     content = {"from": from_, "on_conflict": on_conflict}
     return _waiting(_write(ns, "POST", "/merge", content, cast(WriteOptions, options), _model(Merge)), _COPY_SECONDS)
+
+
+def rewind(ns: str, options: RewindOptions) -> Call[Rewind]:
+    """Returns the objects of a namespace to a moment."""
+    content: dict[str, object] = {**_moment("at", options.get("at"))}
+    if options.get("at_seq") is not None:
+        content["at_seq"] = options["at_seq"]
+    return _waiting(_write(ns, "POST", "/rewind", content, cast(WriteOptions, options), _model(Rewind)), _COPY_SECONDS)
 
 
 def search_objects(ns: str, text: str | None, options: SearchOptions, session: Positions | None) -> Call[list[SearchHit]]:

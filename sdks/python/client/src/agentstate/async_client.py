@@ -13,7 +13,7 @@ from typing import Any
 import httpx2
 from typing_extensions import Self, Unpack
 
-from . import _calls
+from . import _admin_calls, _calls
 from ._answers import Answer, Request
 from ._calls import Page, Positions
 from ._concurrency.write_order import turn_of
@@ -21,8 +21,8 @@ from ._tasks.version import single, write_async
 from ._tasks.worker import WorkResult, work_async
 from ._transport import AsyncTransport
 from .erasure import Erasure
-from .errors import ConfigurationError, PayloadTooLargeError
-from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline
+from .errors import ConfigurationError, NotFoundError, PayloadTooLargeError
+from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Rewind, RewindOptions, Timeline
 from .lease import AsyncClaimed, AsyncLease, acquire_async, claim_async
 from .mirror import AsyncMirror
 from .models import (
@@ -38,6 +38,7 @@ from .models import (
     StoredObject,
     Version,
 )
+from .namespace_settings import NamespaceSettings, StoredSettings
 from .options import (
     AnyWriteOptions,
     BatchOptions,
@@ -140,7 +141,7 @@ class AsyncNamespace:
         """Erases every matching version, and all earlier versions of the same object, from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up. ``runs_of`` names a thread whose runs
-        are erased in addition to the matching objects.
+        are erased too, with their descendants and the conversations of those.
         """
         call = _calls.erase(self.name, filter, runs_of, options)
         with turn_of((self._transport, self.name), prefix=filter.get("prefix", "")) as turn:
@@ -247,6 +248,16 @@ class AsyncNamespace:
     async def merge(self, from_: str, **options: Unpack[MergeOptions]) -> Merge:
         """Applies the changes of a fork since its creation or last merge. Raises ``MergeConflictError`` on conflicts."""
         return await self._transport.run(_calls.merge(self.name, from_, options.get("on_conflict"), self._fenced(options)))
+
+    async def rewind(self, **options: Unpack[RewindOptions]) -> Rewind:
+        """Returns the objects to a moment of the history by new commits, and stops the unfinished runs.
+
+        Streams and the ids below ``runs/`` don't return. Raises ``CompactedError`` if the history no longer has that
+        moment.
+        """
+        call = _calls.rewind(self.name, options)
+        with turn_of((self._transport, self.name), prefix="") as turn:
+            return await self._transport.run(call, turn)
 
     def watch(self, **options: Unpack[WatchOptions]) -> AsyncWatch:
         """Yields every change once and in order, and reconnects as needed, until the loop ends."""
@@ -518,6 +529,10 @@ class AsyncClient:
         """Applies the changes of the fork ``from_`` to its origin ``ns``."""
         return await self.namespace(ns).merge(from_, **options)
 
+    async def rewind(self, ns: str, **options: Unpack[RewindOptions]) -> Rewind:
+        """Returns the objects of a namespace to a moment of its history, and stops its unfinished runs."""
+        return await self.namespace(ns).rewind(**options)
+
     def watch(self, ns: str, **options: Unpack[WatchOptions]) -> AsyncWatch:
         """Yields every change once and in order, and reconnects as needed, until the loop ends."""
         return AsyncWatch(self._transport, ns, options)
@@ -547,6 +562,66 @@ class AsyncClient:
     ) -> None:
         """Processes tasks: see ``AsyncNamespace.work``."""
         await self.namespace(ns).work(handler, concurrency, **options)
+
+    async def list_settings(self, **options: Unpack[CallOptions]) -> builtins.list[StoredSettings]:
+        """Lists the namespaces and patterns that have settings of their own. Needs a token with ``ADMIN``."""
+        page = await self._transport.run(_admin_calls.list_settings(options))
+        return page.items
+
+    async def get_settings(self, ns: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> StoredSettings:
+        """Returns the own settings of a namespace or a pattern, or raises ``NotFoundError``. Needs ``ADMIN``.
+
+        With ``wait``, it waits for the state ``active``, which needs the nodes of the old and the new regions to be up.
+        """
+        while True:
+            stored = await self._transport.run(_admin_calls.get_settings(ns, options))
+            if not wait or stored.state == "active":
+                return stored
+            await asyncio.sleep(_admin_calls.POLL_SECONDS)
+
+    async def set_settings(
+        self, ns: str, settings: NamespaceSettings, *, wait: bool = False, **options: Unpack[CallOptions]
+    ) -> StoredSettings:
+        """Replaces all settings of a namespace, or of a pattern such as ``t/eu/*``. Needs a token with ``ADMIN``.
+
+        Raises ``ConflictError`` if a region is outside the pin of an enclosing pattern. With ``wait``, it waits for the
+        state ``active``.
+        """
+        stored = await self._transport.run(_admin_calls.set_settings(ns, settings, options))
+        return await self.get_settings(ns, wait=True, **options) if wait and stored.state != "active" else stored
+
+    async def delete_settings(self, ns: str, *, confirm: bool = False, **options: Unpack[CallOptions]) -> None:
+        """Deletes the settings of a namespace or a pattern, if it has any. Needs a token with ``ADMIN``.
+
+        The data and the history stay, and can move to other regions; ``remove_namespace`` erases them. ``confirm``
+        allows the deletion of a pattern to lift its pin.
+        """
+        try:
+            await self._transport.run(_admin_calls.delete_settings(ns, confirm, options))
+        except NotFoundError as error:
+            # The retry after a lost response finds no settings.
+            if error.code != "not_found":
+                raise
+
+    async def remove_namespace(self, ns: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Erases everything of a namespace from the files of every node, and then deletes its own settings.
+
+        Its writes fail until the receipt. With ``wait``, it waits for that, which needs every node to be up. Needs a
+        token with ``ADMIN``.
+        """
+        started = await self._transport.run(_admin_calls.remove(ns, options))
+        return await self.removal(ns, wait=True, **options) if wait and started.state != "done" else started
+
+    async def removal(self, ns: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Returns the progress or the receipt of a namespace's last removal, or raises ``NotFoundError``.
+
+        With ``wait``, it waits for the receipt. Needs a token with ``ADMIN``.
+        """
+        while True:
+            removal = await self._transport.run(_admin_calls.removal(ns, options))
+            if not wait or removal.state == "done":
+                return removal
+            await asyncio.sleep(_admin_calls.POLL_SECONDS)
 
     async def derive_token(self, **limits: Unpack[TokenLimits]) -> str:
         """Derives a token with fewer permissions from this client's token, for instance for a sub-agent.

@@ -15,15 +15,15 @@ from typing import Any
 import httpx2
 from typing_extensions import Self, Unpack
 
-from . import _calls
+from . import _admin_calls, _calls
 from ._answers import Answer, Request
 from ._calls import Page, Positions
 from ._tasks.version import single, write
 from ._tasks.worker import WorkResult, work
 from ._transport import Transport
 from .erasure import Erasure
-from .errors import ConfigurationError, PayloadTooLargeError
-from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Timeline
+from .errors import ConfigurationError, NotFoundError, PayloadTooLargeError
+from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, MergeOptions, Rewind, RewindOptions, Timeline
 from .lease import Claimed, Lease, acquire, claim
 from .mirror import Mirror
 from .models import (
@@ -39,6 +39,7 @@ from .models import (
     StoredObject,
     Version,
 )
+from .namespace_settings import NamespaceSettings, StoredSettings
 from .options import (
     AnyWriteOptions,
     BatchOptions,
@@ -137,7 +138,7 @@ class Namespace:
         """Erases every matching version, and all earlier versions of the same object, from the files of every node.
 
         With ``wait``, it waits for the receipt, which needs every node to be up. ``runs_of`` names a thread whose runs
-        are erased in addition to the matching objects.
+        are erased too, with their descendants and the conversations of those.
         """
         call = _calls.erase(self.name, filter, runs_of, options)
         started = self._transport.run(call)
@@ -241,6 +242,15 @@ class Namespace:
     def merge(self, from_: str, **options: Unpack[MergeOptions]) -> Merge:
         """Applies the changes of a fork since its creation or last merge. Raises ``MergeConflictError`` on conflicts."""
         return self._transport.run(_calls.merge(self.name, from_, options.get("on_conflict"), self._fenced(options)))
+
+    def rewind(self, **options: Unpack[RewindOptions]) -> Rewind:
+        """Returns the objects to a moment of the history by new commits, and stops the unfinished runs.
+
+        Streams and the ids below ``runs/`` don't return. Raises ``CompactedError`` if the history no longer has that
+        moment.
+        """
+        call = _calls.rewind(self.name, options)
+        return self._transport.run(call)
 
     def watch(self, **options: Unpack[WatchOptions]) -> Watch:
         """Yields every change once and in order, and reconnects as needed, until the loop ends."""
@@ -505,6 +515,10 @@ class Client:
         """Applies the changes of the fork ``from_`` to its origin ``ns``."""
         return self.namespace(ns).merge(from_, **options)
 
+    def rewind(self, ns: str, **options: Unpack[RewindOptions]) -> Rewind:
+        """Returns the objects of a namespace to a moment of its history, and stops its unfinished runs."""
+        return self.namespace(ns).rewind(**options)
+
     def watch(self, ns: str, **options: Unpack[WatchOptions]) -> Watch:
         """Yields every change once and in order, and reconnects as needed, until the loop ends."""
         return Watch(self._transport, ns, options)
@@ -534,6 +548,66 @@ class Client:
     ) -> None:
         """Processes tasks: see ``Namespace.work``."""
         self.namespace(ns).work(handler, stop, **options)
+
+    def list_settings(self, **options: Unpack[CallOptions]) -> builtins.list[StoredSettings]:
+        """Lists the namespaces and patterns that have settings of their own. Needs a token with ``ADMIN``."""
+        page = self._transport.run(_admin_calls.list_settings(options))
+        return page.items
+
+    def get_settings(self, ns: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> StoredSettings:
+        """Returns the own settings of a namespace or a pattern, or raises ``NotFoundError``. Needs ``ADMIN``.
+
+        With ``wait``, it waits for the state ``active``, which needs the nodes of the old and the new regions to be up.
+        """
+        while True:
+            stored = self._transport.run(_admin_calls.get_settings(ns, options))
+            if not wait or stored.state == "active":
+                return stored
+            time.sleep(_admin_calls.POLL_SECONDS)
+
+    def set_settings(
+        self, ns: str, settings: NamespaceSettings, *, wait: bool = False, **options: Unpack[CallOptions]
+    ) -> StoredSettings:
+        """Replaces all settings of a namespace, or of a pattern such as ``t/eu/*``. Needs a token with ``ADMIN``.
+
+        Raises ``ConflictError`` if a region is outside the pin of an enclosing pattern. With ``wait``, it waits for the
+        state ``active``.
+        """
+        stored = self._transport.run(_admin_calls.set_settings(ns, settings, options))
+        return self.get_settings(ns, wait=True, **options) if wait and stored.state != "active" else stored
+
+    def delete_settings(self, ns: str, *, confirm: bool = False, **options: Unpack[CallOptions]) -> None:
+        """Deletes the settings of a namespace or a pattern, if it has any. Needs a token with ``ADMIN``.
+
+        The data and the history stay, and can move to other regions; ``remove_namespace`` erases them. ``confirm``
+        allows the deletion of a pattern to lift its pin.
+        """
+        try:
+            self._transport.run(_admin_calls.delete_settings(ns, confirm, options))
+        except NotFoundError as error:
+            # The retry after a lost response finds no settings.
+            if error.code != "not_found":
+                raise
+
+    def remove_namespace(self, ns: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Erases everything of a namespace from the files of every node, and then deletes its own settings.
+
+        Its writes fail until the receipt. With ``wait``, it waits for that, which needs every node to be up. Needs a
+        token with ``ADMIN``.
+        """
+        started = self._transport.run(_admin_calls.remove(ns, options))
+        return self.removal(ns, wait=True, **options) if wait and started.state != "done" else started
+
+    def removal(self, ns: str, *, wait: bool = False, **options: Unpack[CallOptions]) -> Erasure:
+        """Returns the progress or the receipt of a namespace's last removal, or raises ``NotFoundError``.
+
+        With ``wait``, it waits for the receipt. Needs a token with ``ADMIN``.
+        """
+        while True:
+            removal = self._transport.run(_admin_calls.removal(ns, options))
+            if not wait or removal.state == "done":
+                return removal
+            time.sleep(_admin_calls.POLL_SECONDS)
 
     def derive_token(self, **limits: Unpack[TokenLimits]) -> str:
         """Derives a token with fewer permissions from this client's token, for instance for a sub-agent.

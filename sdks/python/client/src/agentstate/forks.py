@@ -1,4 +1,4 @@
-"""Timelines, differences, forks and merges of namespaces."""
+"""Timelines, differences, forks, merges and rewinds of namespaces."""
 
 from __future__ import annotations
 
@@ -120,3 +120,39 @@ class Merge(WireModel):
     """The number of conflicts that ``on_conflict`` resolved."""
     streams: int = 0
     """The number of created, changed and deleted streams."""
+
+
+class RewindOptions(CallOptions, total=False):
+    """Options of ``rewind``. Set either ``at_seq`` or ``at``."""
+
+    at_seq: int
+    """Returns to the state at this commit position."""
+    at: datetime | str
+    """Returns to the state at this time."""
+    idempotency_key: str
+    """Identifies the rewind, so that a repeated call returns its result. Default: a random key for each call."""
+
+
+class Rewind(WireModel):
+    """A completed rewind."""
+
+    at_seq: int
+    """The commit position to which the objects have returned."""
+    undo_seq: int
+    """A rewind to this commit position undoes this one."""
+    commit_seq: int
+    """The commit position of its last change."""
+    added: int
+    """The number of objects that exist again."""
+    changed: int
+    """The number of replaced objects."""
+    removed: int
+    """The number of deleted objects."""
+    expired: int
+    """The number of objects that have not returned, because their time to live has ended."""
+    stopped_runs: int
+    """The number of unfinished runs that it has stopped."""
+    streams: list[str]
+    """The ids of up to 1,000 streams that have changed since that moment. They stay as they are."""
+    more_streams: bool
+    """Whether ``streams`` omits some."""

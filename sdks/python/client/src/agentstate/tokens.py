@@ -75,17 +75,25 @@ def _restriction_of(limits: TokenLimits) -> dict[str, object]:
     restriction: dict[str, object] = {"nonce": secrets.token_hex(16)}
     for name, value in limits.items():
         if name == "ttl_seconds":
-            if not isinstance(value, (int, float)) or not 0 < value < math.inf:
-                raise ConfigurationError("ttl_seconds must be a positive number")
-            restriction["exp"] = math.ceil(time.time() + value)
+            restriction["exp"] = _expiry_after(value)
         elif name not in ("ns", "ops", "regions"):
             # A misspelled limit would silently pass on all permissions.
             raise ConfigurationError(f'"{name}" is not a limit of a token; use ns, ops, regions or ttl_seconds')
-        elif isinstance(value, Sequence):
-            restriction[name] = [value] if isinstance(value, str) else list(value)
         else:
-            raise ConfigurationError(f"{name} must be a list of strings")
+            restriction[name] = _list_of(name, value)
     return restriction
+
+
+def _expiry_after(ttl_seconds: object) -> int:
+    if not isinstance(ttl_seconds, (int, float)) or not 0 < ttl_seconds < math.inf:
+        raise ConfigurationError("ttl_seconds must be a positive number")
+    return math.ceil(time.time() + ttl_seconds)
+
+
+def _list_of(name: str, value: object) -> list[object]:
+    if not isinstance(value, Sequence):
+        raise ConfigurationError(f"{name} must be a list of strings")
+    return [value] if isinstance(value, str) else list(value)
 
 
 def _is_derivable(token: str) -> bool:
