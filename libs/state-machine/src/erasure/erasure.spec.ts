@@ -15,8 +15,9 @@ import {
   ReplacedDetail,
   RUN_IDS,
 } from '#contracts';
-import { applyNext, MemoryStateStore } from '#testkit';
+import { applyNext, MemoryStateStore, sha256 } from '#testkit';
 import { evaluateRead, exportRows, firstWatchable, readApplied, readChanges, readNamespace } from '..';
+import { childKey } from '../runs/lineage';
 import { readErasureRound, readErasures } from '../rows/erasure-rows';
 import { Rules } from '../rows/rules-row';
 import { hasClosingStep, nextRemoval } from './due-erasures';
@@ -273,9 +274,11 @@ it('trims the oldest history of one namespace', () => {
 
 it('spares the children of a new run whose id a queued erasure has marked', () => {
   run({ kind: 'rules', version: Rules.budget });
-  const tags = { user: SECRET, events: `${RUN_IDS.events}e`, children: '1' };
+  const key = 'e'.repeat(32);
+  const tags = { user: SECRET, events: RUN_IDS.events + key, children: '1' };
   const parent = { ...put(`${RUN_IDS.run}r`, 'x'), type: 'runs.run', tags };
-  const child = { ...put(`${RUN_IDS.run}c`, 'x'), tags: { parent: 'r' } };
+  const body = { format: 1, thread: 'c', status: 'done', parent_name: 'c', key: childKey(sha256, key, 'c') };
+  const child = { ...parent, id: `${RUN_IDS.run}c`, tags: { parent: 'r' }, bodyJson: JSON.stringify(body) };
   const removeRows = (filter: ErasureFilter): void => {
     run({ kind: 'erasure', ns, filter, digestsKeys: true, coversStreams: true });
     const next = () => nextRemoval(store, readNamespace(store, ns)!.number);
