@@ -96,6 +96,17 @@ test(
   LIMIT_MS,
 );
 
+test(
+  'the home_region of a pattern applies to a namespace without callers',
+  async () => {
+    const cluster = await DistantCluster.start(1);
+    const [region = ''] = elsewhere(cluster);
+    await cluster.configure('t/*', { homeRegion: region });
+    expect(await cluster.untilLed('t/a', region)).toBeLessThan(6 * CHECK_MS);
+  },
+  LIMIT_MS,
+);
+
 test.each([true, false])(
   'nodes name a leader in another region only if it is near (distant: %s)',
   async (distant) => {

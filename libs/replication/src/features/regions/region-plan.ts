@@ -4,6 +4,7 @@ import type { Directory, Versioned } from '../../cluster/directory';
 import type { GroupDocument } from '../../cluster/documents';
 import { groupsOfPlacement } from '../../cluster/namespace-placement';
 import { onePerNode } from '../../cluster/shards';
+import { isPattern } from '../../group/prefix-map';
 import { acceptsLoad, type NodeStatus, type ReplicaStatus } from '../../protocol/node-status';
 import type { HomeReport } from '../../protocol/region-reports';
 import { decidingHome, type Home, type Suits } from './group-regions';
@@ -150,6 +151,7 @@ export class RegionPlan {
     const placed = directory.namespaces.get(ns);
     if (placed?.movingTo !== undefined) return `moving to group ${group}`;
     if (suits(home, this.plannedRegion(group))) return this.pending.get(group);
+    if (isPattern(ns)) return `group ${group} is led from ${this.plannedRegion(group)} for other namespaces`;
     const document = directory.groups.get(group);
     if (document === undefined) return `waiting for group ${group}`;
     if (placed === undefined && directory.namespaces.size >= MOST_DOCUMENTS)

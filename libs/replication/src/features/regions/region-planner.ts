@@ -1,5 +1,8 @@
 import type { GroupId } from '#contracts';
 import type { Directory } from '../../cluster/directory';
+import type { NamespaceSettings } from '../../cluster/documents';
+import { homeGroupIds } from '../../group/default-group';
+import { patternOf } from '../../group/prefix-map';
 import { REGIONS_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
 import { CallerHomes } from './caller-homes';
@@ -20,9 +23,9 @@ export class RegionPlanner {
     private readonly distantMs: number,
   ) {}
 
-  /** Whether an operator has set the home region of any namespace. */
+  /** Whether an operator has set the home region of any namespace or pattern. */
   get hasFixedHomes(): boolean {
-    return this.directory.homed.size > 0;
+    return this.directory.homed.size > 0 || this.patternHomes().length > 0;
   }
 
   /** `obstacle` is the reason why no data may be copied now. */
@@ -35,19 +38,21 @@ export class RegionPlanner {
     // Older nodes don't report their callers.
     if (followsCallers && directory.commandLevel >= REGIONS_LEVEL) callers.add(statuses);
     else callers.clear();
-    const fixed = [...directory.homed].map(([ns, region]) => ({
-      ns,
-      region,
-      reason: `home_region is ${region}`,
-    }));
-    const unfixed = ({ ns }: { ns: string }): boolean => !directory.homed.has(ns);
+    // Below a pattern, only the namespaces with callers move to another group for their home.
+    const names = new Set([...directory.homed.keys(), ...callers.decided.map(({ ns }) => ns)]);
+    const fixed = [...names].flatMap((ns) => fixedHome(ns, directory.settingsOf(ns)));
+    const unfixed = ({ ns }: { ns: string }): boolean => directory.settingsOf(ns)?.homeRegion === undefined;
     const likely = callers.likely.filter(unfixed).map((home) => ({ ...home, reason: '' }));
     const isNear = this.nearness(statuses);
     return new RegionPlan({
       directory,
       statuses,
       obstacle,
-      homes: [...this.placed(fixed, true), ...this.placed(callers.decided.filter(unfixed), false)],
+      homes: [
+        ...this.patternHomes(),
+        ...this.placed(fixed, true),
+        ...this.placed(callers.decided.filter(unfixed), false),
+      ],
       likely: this.placed(likely, false),
       suits: (home, region) =>
         region === home.region || (region !== undefined && !home.isFixed && isNear(home.region, region)),
@@ -58,6 +63,18 @@ export class RegionPlanner {
   /** Another node plans now. The counts would be outdated by the time this one does again. */
   reset(): void {
     this.callers.clear();
+  }
+
+  /** A pattern stands for all its namespaces in each of its home groups. */
+  private patternHomes(): readonly Home[] {
+    const { patterns, homeGroups, groups } = this.directory;
+    return [...patterns.values()].flatMap(({ prefix, dropped }) => {
+      const [home] = dropped ? [] : fixedHome(patternOf(prefix), patterns.settingsOf(prefix));
+      if (home === undefined) return [];
+      return (patterns.homesOf(prefix) ?? homeGroupIds(homeGroups))
+        .filter((group) => groups.get(group)?.regions?.includes(home.region) !== false)
+        .map((group) => ({ ...home, group, isFixed: true }));
+    });
   }
 
   /** Adds the group of each namespace, and drops the homes that a pin excludes. */
@@ -92,4 +109,12 @@ export class RegionPlanner {
     this.transfers.set(group, { region, check: this.checks, waitChecks });
     return true;
   }
+}
+
+function fixedHome(
+  ns: string,
+  settings: NamespaceSettings | undefined,
+): readonly Omit<Home, 'group' | 'isFixed'>[] {
+  const region = settings?.homeRegion;
+  return region === undefined ? [] : [{ ns, region, reason: `home_region is ${region}` }];
 }

@@ -1,3 +1,5 @@
+import type { GroupId } from '#contracts';
+import type { Directory } from '../../cluster/directory';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import type { RegionStatus } from '../../protocol/region-reports';
@@ -21,6 +23,7 @@ export function regionsPart(
   const meter = new CallerMeter(context.clock, balanceMs);
   let roundTrips: RegionStatus['roundTrips'] = [];
   let hasDistantRegion = false;
+  let leased: ReadonlySet<GroupId> | undefined;
   context.router.onCall((ns) => {
     if (hasDistantRegion) meter.count(ns);
   });
@@ -30,16 +33,22 @@ export function regionsPart(
       roundTrips = roundTripsByRegion(context);
       hasDistantRegion = roundTrips.some(([, ms]) => ms >= distantMs);
       meter.tick();
-      keepLeases(context);
+      leased ??= leasedGroups(context.directory);
+      for (const { group, lease } of context.driver.all())
+        lease.isWanted = leased.has(group) && !context.isStopping();
     },
+    directoryChanged: () => (leased = undefined),
     status: () => (roundTrips.length === 0 ? {} : { roundTrips, callers: meter.callers }),
   };
 }
 
 /** A lease costs heartbeats, so only groups that serve a namespace with `"reads": "lease"` keep one. */
-function keepLeases({ directory, driver, isStopping }: NodeContext): void {
-  const groups = new Set([...directory.leased].map((ns) => directory.namespaces.get(ns)?.group));
-  for (const { group, lease } of driver.all()) lease.isWanted = groups.has(group) && !isStopping();
+function leasedGroups(directory: Directory): ReadonlySet<GroupId> {
+  const patterns = [...directory.patterns.values()].filter(({ settings }) => settings.reads === 'lease');
+  return new Set([
+    ...[...directory.leased].map((ns) => directory.groupOf(ns)),
+    ...patterns.flatMap(({ prefix }) => [...directory.groupsUnder(prefix)]),
+  ]);
 }
 
 function roundTripsByRegion({ directory, region, roundTripMs }: NodeContext): RegionStatus['roundTrips'] {
