@@ -63,6 +63,7 @@ export interface ErrorExtras {
   readonly limit?: number | undefined;
   readonly region?: string;
   readonly allowed_regions?: readonly string[];
+  readonly serving_regions?: readonly string[];
   readonly owner?: string;
   readonly expires_at?: string;
   /** The end of a stream, and whether it is closed. */

@@ -23,7 +23,8 @@ import type { Routing } from './routing';
 export interface RouterOptions {
   readonly driver: Driver;
   readonly routing: Routing;
-  readonly directory: Pick<Directory, 'commandLevel'>;
+  readonly directory: Pick<Directory, 'commandLevel' | 'groups'>;
+  readonly region: string;
   readonly forwarding: Forwarding;
   readonly clock: Clock;
   /** Whether the group is damaged here, and no other node should have it. */
@@ -37,6 +38,8 @@ export interface RouterOptions {
 /** Delay before a request is routed again, and the maximum number of requests that wait for this. */
 const ROUTE_AGAIN_MS = 20;
 const ROUTE_WAITERS = 10_000;
+/** Time that a request waits for a namespace that is moving to this region. A hand-over is shorter, a copy may not be. */
+const ARRIVAL_WAIT_MS = 1_000;
 
 /** Takes the requests of clients to the group that serves their namespace, on this node or on another one. */
 export class Router {
@@ -170,7 +173,7 @@ export class Router {
             : clock.monotonicMs() + ROUTE_AGAIN_MS < leaderDeadlineMs;
           if (!isTransient) throw error;
         }
-        if (leftMs <= ROUTE_AGAIN_MS) throw notReady();
+        this.refuseOverdue(ns, timeoutMs - leftMs, leftMs);
         if (!isWaiting && this.waitingForRoutes >= ROUTE_WAITERS) throw overloaded();
         if (!isWaiting) this.waitingForRoutes += 1;
         isWaiting = true;
@@ -182,6 +185,14 @@ export class Router {
     }
   }
 
+  /** Ends the wait for a route. It ends early if other regions serve the namespace, so that the client can use those. */
+  private refuseOverdue(ns: string, waitedMs: number, leftMs: number): void {
+    const { directory, routing, region } = this.options;
+    const regions = directory.groups.get(routing.groupOf(ns))?.regions;
+    if (waitedMs >= ARRIVAL_WAIT_MS && regions?.includes(region) === false) throw notArrived(regions);
+    if (leftMs <= ROUTE_AGAIN_MS) throw notReady();
+  }
+
   /** Whether this node holds the namespace's group while the group has no leader: a retry can't succeed yet. */
   private hasNoLeader(ns: string): boolean {
     const { driver, routing } = this.options;
@@ -191,6 +202,14 @@ export class Router {
   private pause(ms: number): Promise<void> {
     return new Promise((resolve) => this.options.clock.after(ms, resolve));
   }
+}
+
+function notArrived(regions: readonly string[]): StateError {
+  return new StateError(
+    'not_ready',
+    'The namespace is being moved to this region. Until it has arrived, use a node in one of serving_regions.',
+    { retry_after: 1, serving_regions: regions },
+  );
 }
 
 function notReady(): StateError {

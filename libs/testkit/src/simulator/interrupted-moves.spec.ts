@@ -13,7 +13,7 @@ const BYTES = 1_000_000;
 const TUNING = { snapshotChunkBytes: 65_536, nodeLostMs: 600_000 };
 
 /** Starts to move a namespace from three replicas to the only node of a region. */
-async function beginMove() {
+async function beginMove(bytesPerSecond = 2 * BYTES) {
   const cluster = new QuietCluster(1, TUNING, undefined, { regional: true, traits: [] });
   await cluster.until(
     'documents',
@@ -28,13 +28,14 @@ async function beginMove() {
   const holders = cluster.up.filter(({ member }) => directory.groups.get(group)!.voters.includes(member));
   for (let at = 0; at < OBJECTS; at++)
     await cluster.response(cluster.write(holders[0]!, `o${at}`, BYTES / OBJECTS));
-  const links = new Map(holders.map((host) => [host, new Bottleneck(2 * BYTES)]));
+  const links = new Map(holders.map((host) => [host, new Bottleneck(bytesPerSecond)]));
   for (const [{ member }, link] of links) cluster.run.network.shape(member, receiver.member, 5, link);
   void engine.namespaces.set(NS, { ...NO_SETTINGS, regions: ['ap'], replicas: 1 }).catch(() => undefined);
   const stateAt = ({ node }: SimHost) => node?.['context'].driver.get(group)?.ownership.stateOf(NS);
   return {
     cluster,
     receiver,
+    holder: holders[0]!,
     sender: () => holders.find((host) => links.get(host)!.carriedBytes > BYTES / 2),
     carriedBytes: () => [...links.values()].reduce((sum, link) => sum + link.carriedBytes, 0),
     isFrozen: () => holders.some((host) => host.isUp && stateAt(host) !== 'owned'),
@@ -81,4 +82,14 @@ it('ends the freeze while the receiver is down', async () => {
   await move.cluster.until('end of the freeze', () => !move.isFrozen());
   move.receiver.boot();
   await expectLiveCopy(move);
+}, 60_000);
+
+it('serves in the old regions during the copy, and names them in the new one', async () => {
+  const { cluster, receiver, holder, carriedBytes } = await beginMove(BYTES / 3);
+  await cluster.until('copy', () => carriedBytes() > BYTES / 10);
+  expect(await cluster.response(cluster.write(holder, 'o0'))).toMatchObject({ kind: 'done' });
+  await expect(cluster.response(cluster.write(receiver, 'o0'))).rejects.toMatchObject({
+    code: 'not_ready',
+    extras: { serving_regions: ['eu', 'us'] },
+  });
 }, 60_000);

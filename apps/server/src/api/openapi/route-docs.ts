@@ -226,4 +226,11 @@ class ProblemView {
 
   @ApiProperty({ required: false, type: [String], description: 'Only with region_not_allowed' })
   allowed_regions?: readonly string[];
+
+  @ApiProperty({
+    required: false,
+    type: [String],
+    description: 'Only with not_ready, during a change of the region pin',
+  })
+  serving_regions?: readonly string[];
 }
