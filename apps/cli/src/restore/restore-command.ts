@@ -271,7 +271,7 @@ function explainRestored({ identity, groups, rolled, lost, missing }: Restored, 
       ({ group, entries, commitSeq, timeMs }) =>
         `group ${group}: applied ${entries} log entries, up to position ${commitSeq} at ${new Date(timeMs).toISOString()}`,
     ),
-    ...lost.map((one) => explainLost(one, missing.includes(one.group))),
+    ...lost.filter(({ isEmpty }) => !isEmpty).map((one) => explainLost(one, missing.includes(one.group))),
     `restored node ${identity.name} as the only node of the new cluster ${identity.clusterId}`,
     ...data.map(({ group, commitSeq }) => `group ${group} continues at position ${commitSeq + 1}`),
     `the old data is in ${kept}`,

@@ -74,6 +74,8 @@ export interface GroupDocument {
   readonly forming: boolean;
   /** Whether namespaces without a document live here, so that a restore can count the home groups. */
   readonly isHome?: boolean | undefined;
+  /** Set while no namespace needs the group, and kept when it ends for that reason. */
+  readonly isEmpty?: true | undefined;
 }
 
 export interface Retention {
@@ -231,6 +233,7 @@ export function groupBody(group: GroupDocument): string {
     founders,
     forming,
     home: group.isHome,
+    empty: group.isEmpty,
   });
 }
 
@@ -303,6 +306,7 @@ export function groupDocument({ id, body }: StoredObject): GroupDocument {
     founders: body['founders'] as MemberId[],
     forming: body['forming'] as boolean,
     isHome: body['home'] as boolean | undefined,
+    isEmpty: body['empty'] as true | undefined,
   };
 }
 

@@ -1,7 +1,7 @@
 import { type GivenUp, type GroupId, logIndex } from '#contracts';
 import type { Directory } from './directory';
 import type { NamespaceDocument, Scrubbing } from './documents';
-import { hasEnded } from './groups-in-use';
+import { hasEnded, wasRetired } from './groups-in-use';
 
 // A group that a namespace has left keeps its bytes in old files, the log, snapshots and backups. These are restore
 // points of other namespaces, too, so they are only rewritten on the nodes and at the time that require it.
@@ -11,11 +11,11 @@ type Documents = Pick<Directory, 'groups' | 'nodes' | 'namespaces' | 'homeGroups
 /** Maximum number of lost restore points that a document or a receipt lists. */
 const MOST_GIVEN_UP = 32;
 
-/** Returns the earlier groups of a namespace that still have nodes. */
+/** Returns the earlier groups of a namespace that still have nodes, or may have backups. */
 export function earlierGroups({ visited }: NamespaceDocument, documents: Documents): readonly GroupId[] {
   return visited.filter((group) => {
     const document = documents.groups.get(group);
-    return document !== undefined && !hasEnded(document, documents);
+    return document !== undefined && (wasRetired(document) || !hasEnded(document, documents));
   });
 }
 

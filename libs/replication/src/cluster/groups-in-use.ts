@@ -4,7 +4,7 @@ import type { GroupDocument } from './documents';
 import { allowedNodes } from './placement';
 
 type Documents = Pick<Directory, 'nodes' | 'namespaces'> &
-  Partial<Pick<Directory, 'homeGroups' | 'patterns' | 'documentCounts'>>;
+  Partial<Pick<Directory, 'homeGroups' | 'patterns' | 'documentCounts' | 'unsettled'>>;
 
 /** Whether a group serves a namespace, or one is moving to it: losing the group would then lose data. */
 export function isServing(
@@ -29,11 +29,26 @@ export function isOnlyTarget(
 }
 
 /** Whether a group still has to erase rows or bytes of a namespace that has left it. */
-function hasLeftovers(group: GroupId, { namespaces }: Pick<Documents, 'namespaces'>): boolean {
-  for (const { erasing, scrubbing } of namespaces.values()) {
+function hasLeftovers(group: GroupId, documents: Omit<Documents, 'nodes'>): boolean {
+  for (const { erasing, scrubbing } of documents.unsettled?.() ?? documents.namespaces.values()) {
     if (erasing.includes(group) || scrubbing.some((one) => one.group === group)) return true;
   }
   return false;
+}
+
+/** Whether a group neither serves a namespace nor has to erase one. */
+export function isUnused(group: GroupId, documents: Omit<Documents, 'nodes'>): boolean {
+  return !isServing(group, documents) && !hasLeftovers(group, documents);
+}
+
+/** Whether namespaces may enter a group now. One that is marked as empty could end at any moment. */
+export function acceptsNamespaces(document: GroupDocument | undefined): boolean {
+  return document !== undefined && !document.forming && !document.isEmpty;
+}
+
+/** Whether a group was ended because it was empty. Unlike with a lost group, backups still have its past. */
+export function wasRetired(document: GroupDocument | undefined): boolean {
+  return document?.isEmpty === true && wasEnded(document);
 }
 
 /**
@@ -48,7 +63,7 @@ export function cannotBegin(
   return forming && left.length * 2 <= founders.length;
 }
 
-/** The members of a group that was ended while no namespace used it, because it had lost its quorum. */
+/** The members of a group that was ended while no namespace used it. */
 export const ENDED = { founders: [], voters: [], learners: [] } as const;
 
 /** Whether a group was ended like that, or given up with a lost node. No namespace is placed there again. */

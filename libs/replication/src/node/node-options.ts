@@ -11,6 +11,7 @@ import type { BalancerTuning } from '../features/balance/balancer';
 import type { WatchBus } from '../features/changes/watch-bus';
 import type { HealthObserver } from '../features/health/health-part';
 import type { RemovalDrain } from '../features/membership/removal-drain';
+import type { EmptyGroupsTuning } from '../features/membership/empty-groups';
 import type { RegionTuning } from '../features/regions/regions-part';
 import type { RepairEvents } from '../features/repair/repair-part';
 import type { LogTuning } from '../features/retention/log-trimming';
@@ -119,7 +120,7 @@ export function leaderPatienceMs(options: Pick<NodeOptions, 'tickMs' | 'raft'>):
 }
 
 /** Intervals and limits of a node's background work. */
-export interface NodeTuning extends BalancerTuning, LogTuning, RegionTuning {
+export interface NodeTuning extends BalancerTuning, EmptyGroupsTuning, LogTuning, RegionTuning {
   /** Whether the node keeps the promises that leases of leaders rely on. Only simulated nodes may not. */
   readonly grantsLeases: boolean;
   /** Time between two ticks of the parts. */
@@ -148,6 +149,7 @@ export const NODE_TUNING: NodeTuning = {
   logBytes: 536_870_912,
   stopGraceMs: 4_000,
   nodeLostMs: 120_000,
+  emptyGroupMs: 30_000,
   balanceMs: 5_000,
   busyWritesPerSecond: 1_000,
   distantMs: 10,

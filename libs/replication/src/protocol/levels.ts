@@ -50,6 +50,8 @@ export const ENCODED_VECTORS_LEVEL = 8;
 
 /** The log names the version of its rules, and each entry has a budget. */
 export const RULES_LEVEL = 10;
+/** Empty groups end. Older nodes would ignore their mark, and don't report their snapshots. */
+export const EMPTY_GROUPS_LEVEL = 10;
 /** A failed fork discards its draft. */
 export const DISCARD_LEVEL = 10;
 /** Claims of runs have listeners, and a waiting run can keep its lease. */

@@ -80,6 +80,8 @@ export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus
   readonly forgetting: boolean;
   /** Whether it can't erase data until a newer named snapshot has completed. */
   readonly awaitsSnapshot?: boolean;
+  /** The position of the meta group in its oldest named snapshot; 0 while it takes one. Absent if it has none. */
+  readonly oldestSnapshotSeq?: number;
   /** The scrubbings that it has completed, by their keys, with the restore points that each cost. Absent from older nodes. */
   readonly scrubbed?: Readonly<Record<string, readonly GivenUp[]>>;
   /** The last rounds of erasures that cost it restore points. */

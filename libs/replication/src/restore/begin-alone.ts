@@ -11,6 +11,7 @@ import {
 import { ApplyBatch, type Digest, markRestored, readApplied, type StateReader } from '#state-machine';
 import { Directory } from '../cluster/directory';
 import { groupBody, type GroupDocument, META_NAMESPACES, nodeBody } from '../cluster/documents';
+import { wasRetired } from '../cluster/groups-in-use';
 import type { FoundingMember } from '../cluster/identity';
 import { beginState } from '../group/bootstrap';
 import { DEFAULT_GROUP } from '../group/default-group';
@@ -48,7 +49,7 @@ export function takeOverMeta(
       [own, ...nodes].map((node) => [String(node.member), nodeBody(node)]),
     ),
   ];
-  const groups = [...directory.groups.values()].map((group): readonly [string, string] => {
+  const groups = remainingGroups(directory).map((group): readonly [string, string] => {
     const alone = { ...group, voters: [member], learners: [] };
     const begun = isAllowed(group, self.region) ? { forming: false, founders: [member] } : {};
     return [String(group.group), groupBody({ ...alone, ...begun })];
@@ -73,6 +74,8 @@ export interface LostGroup {
   readonly isDefault: boolean;
   /** Whether a node of the region may hold it. If not, its namespaces stay unavailable. */
   readonly isAllowed: boolean;
+  /** Whether it had no data. Snapshots lose the parts of such a group when it ends. */
+  readonly isEmpty: true | undefined;
 }
 
 /** Returns the groups in the meta group's documents that were not restored. */
@@ -83,7 +86,7 @@ export function lostGroups(
 ): readonly LostGroup[] {
   const directory = new Directory();
   directory.refresh(meta);
-  const lost = [...directory.groups.values()].filter(({ group }) => !restored.has(group));
+  const lost = remainingGroups(directory).filter(({ group }) => !restored.has(group));
   return lost.map((document) => ({
     group: document.group,
     namespaces: [...directory.namespaces.values()]
@@ -91,6 +94,7 @@ export function lostGroups(
       .map(({ ns }) => ns),
     isDefault: document.isHome ?? document.group === DEFAULT_GROUP,
     isAllowed: isAllowed(document, region),
+    isEmpty: document.isEmpty,
   }));
 }
 
@@ -112,6 +116,9 @@ export function beginLost(
   }
   store.write(batch.finish());
 }
+
+const remainingGroups = ({ groups }: Directory): readonly GroupDocument[] =>
+  [...groups.values()].filter((document) => !wasRetired(document));
 
 const isAllowed = ({ regions }: Pick<GroupDocument, 'regions'>, region: string): boolean =>
   regions?.includes(region) ?? true;

@@ -39,7 +39,7 @@ export function groupsInShards(meta: StateReader, node: string): readonly GroupI
   if (directory.activeByName(node)?.shards === undefined) return [];
   const isHere = (member: MemberId): boolean => nodeOf(directory.nodes.get(member)?.name ?? '') === node;
   return [...directory.groups.values()]
-    .filter((one) => !one.forming && !wasEnded(one) && one.voters.some(isHere))
+    .filter((one) => !one.forming && !one.isEmpty && !wasEnded(one) && one.voters.some(isHere))
     .map(({ group }) => group);
 }
 

@@ -105,7 +105,7 @@ export class ClusterReconciler {
       await writer.writeGroup({ ...group, voters, learners });
       return;
     }
-    for (const { ns, movingTo } of directory.namespaces.values()) {
+    for (const { ns, movingTo } of directory.unsettled()) {
       const target = movingTo === undefined ? undefined : directory.groups.get(movingTo);
       if (target === undefined) continue;
       // A group may have ended while the namespace was being placed there.

@@ -6,19 +6,20 @@ import type { NamespaceAdmin } from '../namespaces/namespace-admin';
 import type { MemberRooms } from '../reservations/member-rooms';
 import type { BackupPort } from '../snapshots/backup-port';
 import { ClusterReconciler } from './cluster-reconciler';
+import { EmptyGroups, type EmptyGroupsTuning } from './empty-groups';
 import { LostNodes } from './lost-nodes';
 import { ReplicaGc } from './replica-gc';
 
-export interface MembershipSettings {
+export interface MembershipSettings extends EmptyGroupsTuning {
   readonly defaultReplicas: number;
   readonly nodeLostMs: number;
   readonly backups?: Pick<BackupPort, 'saveLog'> | undefined;
 }
 
-/** Changes the members of groups until they match the documents, and deletes the replicas that have moved away. */
+/** Changes the members of groups until they match the documents, ends empty groups, and deletes needless replicas. */
 export function membershipPart(
   context: NodeContext,
-  { defaultReplicas, nodeLostMs, backups }: MembershipSettings,
+  { defaultReplicas, nodeLostMs, emptyGroupMs, backups }: MembershipSettings,
   namespaces: Pick<NamespaceAdmin, 'placeAgain'>,
   rooms: MemberRooms,
 ): NodePart {
@@ -34,6 +35,7 @@ export function membershipPart(
     placeAgain: (ns) => namespaces.placeAgain(ns),
     onError: (error) => context.onWarning('cluster maintenance failed; retrying', error),
   });
+  const emptyGroups = new EmptyGroups(context, { emptyGroupMs });
   const isSaving = ({ group, applied }: Replica): boolean => backups?.saveLog(group, applied) === 'waiting';
   const replicaGc = new ReplicaGc({
     ...context,
@@ -49,6 +51,7 @@ export function membershipPart(
   return {
     tick: () => {
       reconciler.tick();
+      emptyGroups.tick();
       for (const replica of driver.all()) replicaGc.tick(replica);
     },
     directoryChanged: () => reconciler.tick(),

@@ -1,5 +1,5 @@
 import { type Command, type CommandOutcome, type GroupId, logIndex, StateError } from '#contracts';
-import { readNamespace, wasWritten } from '#state-machine';
+import { hasDraft, readNamespace, wasWritten } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
 import {
@@ -12,7 +12,7 @@ import {
   withScrubbing,
 } from '../../cluster/earlier-groups';
 import { expectedMembers } from '../../cluster/expected-members';
-import { hasLostQuorum, isAbandoned } from '../../cluster/groups-in-use';
+import { acceptsNamespaces, hasLostQuorum, isAbandoned, wasRetired } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { Replica } from '../../group/replica';
 import type { NodeStatus } from '../../protocol/node-status';
@@ -26,6 +26,8 @@ export interface NamespaceMoverOptions extends NodeContext {
 }
 
 const STEP_TIMEOUT_MS = 10_000;
+/** The scrubbing of a retired group covers all its entries. A node reports it only after it has deleted its replica. */
+const WHOLE_LOG = logIndex(2 ** 48);
 
 /**
  * Moves namespaces to the groups in their documents. The leader of the new group carries out the move:
@@ -75,22 +77,27 @@ export class NamespaceMover {
 
   private workOn(document: Versioned<NamespaceDocument>): (() => Promise<void>) | undefined {
     const { ns, group, movingTo, erasing, scrubbing } = document;
+    const { groups } = this.options.directory;
     if (movingTo !== undefined) {
       const known = this.ledReplica(group)?.ownership.get(ns);
       // The move was cancelled, but the node that did it crashed before it changed the document. It starts over.
       if (known?.state === 'owned' && known.generation > document.generation)
         return () => this.options.writer.writeNamespace({ ...document, generation: known.generation });
       const target = this.ledReplica(movingTo);
-      if (target !== undefined) return () => this.moveIn(document, target);
+      if (target !== undefined && acceptsNamespaces(groups.get(movingTo)))
+        return () => this.moveIn(document, target);
       if (known?.state === 'frozen') return () => this.thawIfStranded(document);
     }
     const left = erasing.map((one) => this.ledReplica(one)).find((replica) => replica !== undefined);
     if (left !== undefined) return () => this.erase(document, left);
     for (const one of scrubbing) {
       const replica = this.ledReplica(one.group);
-      if (replica === undefined) continue;
+      const isResponsible = wasRetired(groups.get(one.group))
+        ? this.options.writer.leads
+        : replica !== undefined;
+      if (!isResponsible) continue;
       if (one.index > 0) return () => this.finish(document, one, replica);
-      const chosen = scrubbing.with(scrubbing.indexOf(one), { ...one, index: replica.applied });
+      const chosen = scrubbing.with(scrubbing.indexOf(one), { ...one, index: replica?.applied ?? WHOLE_LOG });
       return () => this.options.writer.writeNamespace({ ...document, scrubbing: chosen });
     }
     if (!this.options.writer.leads) return undefined;
@@ -146,6 +153,8 @@ export class NamespaceMover {
     // Recorded first, because nothing shows it once the rows are gone.
     if (hasBytes && (!visited.includes(group) || confined?.[group] !== undefined))
       return this.options.writer.writeNamespace(withGroup(document, group));
+    // A removal has left its rows as a draft. They must be gone before the files are rewritten.
+    if (hasDraft(store, ns)) return;
     const propose = (command: Command) => this.propose(replica, command);
     if (state !== undefined) await dropRows({ store, propose }, ns);
     await this.write({
@@ -161,13 +170,13 @@ export class NamespaceMover {
   private async finish(
     document: Versioned<NamespaceDocument>,
     done: Scrubbing,
-    replica: Replica,
+    replica: Replica | undefined,
   ): Promise<void> {
     const { ns } = document;
     const { group, index, keepsBackups } = done;
     const { directory, gather } = this.options;
     // A restore has brought the rows back.
-    if (readNamespace(replica.store, ns) !== undefined && !replica.ownership.mayRead(ns))
+    if (replica && readNamespace(replica.store, ns) !== undefined && !replica.ownership.mayRead(ns))
       return this.erase(document, replica);
     const statuses = await gather();
     const key = scrubbingKey(ns, done);
@@ -194,7 +203,7 @@ export class NamespaceMover {
     const statuses = await this.options.gather();
     if (!this.haveAll(statuses, ({ replicas }) => replicas.every((one) => one.group !== group))) return;
     await this.options.writer.writeNamespace({
-      ...withoutGroup(document, group),
+      ...(wasRetired(this.options.directory.groups.get(group)) ? document : withoutGroup(document, group)),
       erasing: document.erasing.filter((one) => one !== group),
       scrubbing: document.scrubbing.filter((one) => one.group !== group),
     });

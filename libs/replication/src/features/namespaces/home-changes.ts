@@ -1,6 +1,7 @@
 import { commitSeq, type CommitSeq, type GroupId, type OwnershipCommand, StateError } from '#contracts';
 import { namespacesAfter, readNamespace } from '#state-machine';
 import type { HomeChange } from '../../cluster/documents';
+import { acceptsNamespaces } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { StoredPattern } from '../../cluster/patterns';
 import { moved } from '../../errors';
@@ -115,14 +116,12 @@ export class HomeChanges {
       await this.current(pattern);
       const deadlineMs = this.options.clock.monotonicMs() + STEP_TIMEOUT_MS;
       const outcomes = await Promise.all(
-        rows
-          .slice(from, from + NAMES_PER_STEP)
-          .map((row) =>
-            replica.proposals.submit({
-              command: { kind: 'ownership', seqFloor: commitSeq(0), ...row },
-              deadlineMs,
-            }),
-          ),
+        rows.slice(from, from + NAMES_PER_STEP).map((row) =>
+          replica.proposals.submit({
+            command: { kind: 'ownership', seqFloor: commitSeq(0), ...row },
+            deadlineMs,
+          }),
+        ),
       );
       const rejection = outcomes.find((outcome) => outcome.kind === 'rejected');
       if (rejection !== undefined) throw new StateError(rejection.code, rejection.detail);
@@ -142,7 +141,7 @@ export class HomeChanges {
 
   private async areLed(groups: readonly GroupId[]): Promise<boolean> {
     const { directory, gather } = this.options;
-    if (groups.some((group) => directory.groups.get(group)?.forming !== false)) return false;
+    if (groups.some((group) => !acceptsNamespaces(directory.groups.get(group)))) return false;
     const leaders = (await gather())
       .flatMap(({ replicas }) => replicas)
       .filter(({ role }) => role === 'leader');

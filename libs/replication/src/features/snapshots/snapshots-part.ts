@@ -55,6 +55,12 @@ export function snapshotsPart(context: NodeContext, settings: SnapshotSettings):
     stop: () => snapshots.stop(),
     snapshotNamed: (replica, command) => snapshots.take(replica, command),
     replicaGone: (group) => snapshots.forget(group),
+    status: () => {
+      if (snapshots.isWriting) return { oldestSnapshotSeq: 0 };
+      const parts = settings.snapshots.records().flatMap((record) => record.parts);
+      const positions = parts.filter(({ group }) => group === META_GROUP).map(({ commitSeq }) => commitSeq);
+      return positions.length === 0 ? {} : { oldestSnapshotSeq: Math.min(...positions) };
+    },
     readiness: () => {
       const { mismatches } = snapshots;
       return mismatches.length > 0 ? [{ name: 'snapshots', ok: true, detail: mismatches.join('; ') }] : [];
