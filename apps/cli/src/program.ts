@@ -2,6 +2,7 @@ import { Command, CommanderError } from 'commander';
 import { programVersion } from '../../server/src/config/version';
 import { prepareArguments } from './arguments';
 import { diffCommand, forkCommand, mergeCommand } from './client/fork-commands';
+import { rewindCommand } from './client/rewind-command';
 import { leaseCommand } from './client/lease-command';
 import { eraseCommand, erasureCommand } from './client/erase-commands';
 import { historyCommand, listCommand, prefixesCommand, queryCommand } from './client/list-commands';
@@ -63,6 +64,7 @@ const COMMANDS = [
   diffCommand,
   forkCommand,
   mergeCommand,
+  rewindCommand,
   prefixesCommand,
   watchCommand,
   leaseCommand,

@@ -114,6 +114,7 @@ const OPERATIONS = [
   ['get', '/v1/{ns}/diff'],
   ['post', '/v1/{ns}/fork'],
   ['post', '/v1/{ns}/merge'],
+  ['post', '/v1/{ns}/rewind'],
   ['post', '/v1/{ns}/batch'],
   ['delete', '/v1/{ns}/objects/{id}'],
   ['post', '/v1/{ns}/delete'],

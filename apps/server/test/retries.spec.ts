@@ -107,6 +107,7 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
     post('/merge', { from: `${ns}-draft` }),
     post('/merge', { from: `${ns}-draft`, on_conflict: 'ours' }),
   ],
+  'POST /rewind': () => [post('/rewind', { at_seq: 0 }), post('/rewind', { at_seq: 1 })],
   'PUT /streams/{id}': () => [text('PUT', 'new', 'x'), text('PUT', 'new', 'y')],
   'POST /streams/{id}': () => [text('POST', 's', 'x'), text('POST', 's', 'y')],
   'DELETE /streams/{id}': () => [

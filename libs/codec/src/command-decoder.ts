@@ -13,6 +13,8 @@ import {
   type IndexesCommand,
   type LeaseCommand,
   type RemoveCommand,
+  type RewindCommand,
+  type RewindStepCommand,
   type RulesCommand,
   type RunsCommand,
   type SnapshotCommand,
@@ -33,6 +35,7 @@ import {
   readLease,
 } from './command-format';
 import { readFork, readMergedStreams } from './forks-format';
+import { readRewind, readRewindStep } from './rewinds-format';
 import { readRuns } from './runs-format';
 import { readStreams } from './streams-format';
 import { decodeOperation, refuseExtensions, writeView, type WriteView } from './operation-decoder';
@@ -49,6 +52,7 @@ export type CommandView =
   | (RunsCommand & { readonly tsMs: number })
   | (HistoryCommand & { readonly tsMs: number })
   | (ForkCommand & { readonly tsMs: number })
+  | ((RewindCommand | RewindStepCommand) & { readonly tsMs: number })
   | (ExpireCommand & { readonly tsMs: number })
   | (CompactCommand & { readonly tsMs: number })
   | {
@@ -94,6 +98,7 @@ const KNOWN_FLAGS: Readonly<Record<number, number>> = {
   [CommandKind.remove]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
   [CommandKind.removeStreams]: CommandFlag.idempotency | CommandFlag.fence | CommandFlag.provenance,
   [CommandKind.claim]: CommandFlag.idempotency | CommandFlag.provenance,
+  [CommandKind.rewind]: CommandFlag.idempotency | CommandFlag.provenance,
   [CommandKind.runs]: CommandFlag.idempotency | CommandFlag.provenance,
 };
 
@@ -131,6 +136,10 @@ export function viewCommand(bytes: Uint8Array): CommandView {
     view = { tsMs, idempotency, provenance, ...readRuns(reader) };
   } else if (kind === CommandKind.fork) {
     view = { tsMs, ...readFork(reader) };
+  } else if (kind === CommandKind.rewind) {
+    view = { tsMs, ...readRewind(reader, guards) };
+  } else if (kind === CommandKind.rewindStep) {
+    view = { tsMs, ...readRewindStep(reader) };
   } else if (kind === CommandKind.expire || kind === CommandKind.expireServed) {
     const scope = scopeOf(kind === CommandKind.expireServed);
     view = { kind: 'expire', tsMs, limit: reader.varint(), ...scope };
@@ -196,6 +205,7 @@ const CLIENT_KINDS: ReadonlySet<number | undefined> = new Set([
   CommandKind.streams,
   CommandKind.runs,
   CommandKind.fork,
+  CommandKind.rewind,
 ]);
 
 const GROUP_WIDE: ReadonlySet<number | undefined> = new Set([
@@ -288,6 +298,8 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
       const { ns, limit, from } = view;
       return { command: { kind: 'dropNamespace', ns, limit, ...(from === undefined ? {} : { from }) }, tsMs };
     }
+    case 'rewind':
+    case 'rewindStep':
     case 'trim':
     case 'erasure':
     case 'erasureStep':

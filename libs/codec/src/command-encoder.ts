@@ -7,6 +7,8 @@ import {
   type LeaseCommand,
   OWNERSHIP_STATES,
   type RemoveCommand,
+  type RewindCommand,
+  type RewindStepCommand,
   type RulesCommand,
   type RunsCommand,
   type SnapshotCommand,
@@ -28,6 +30,7 @@ import {
   writeLease,
 } from './command-format';
 import { writeFork, writeMergedStreams } from './forks-format';
+import { writeRewind } from './rewinds-format';
 import { writeRuns } from './runs-format';
 import { streamsLength, writeStreams } from './streams-format';
 import { sizeOperations, writeOperations } from './operation-encoder';
@@ -103,6 +106,9 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       return encodeHistoryCommand(command, tsMs);
     case 'fork':
       return encodeFork(command, tsMs);
+    case 'rewind':
+    case 'rewindStep':
+      return encodeRewind(command, tsMs);
     case 'snapshot':
       return encodeSnapshot(command, tsMs);
     case 'rules':
@@ -137,6 +143,12 @@ function encodeFork(command: ForkCommand, tsMs: number): Uint8Array {
   const estimatedBytes = command.entries.reduce((sum, { length }) => sum + sizedLength(length), 512);
   const writer = begin(CommandKind.fork, tsMs, estimatedBytes);
   writeFork(writer, command);
+  return writer.finish();
+}
+
+function encodeRewind(command: RewindCommand | RewindStepCommand, tsMs: number): Uint8Array {
+  const writer = begin(CommandKind[command.kind], tsMs, 64, command.kind === 'rewind' ? command : NO_GUARDS);
+  writeRewind(writer, command);
   return writer.finish();
 }
 

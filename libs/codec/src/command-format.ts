@@ -28,6 +28,8 @@ export const CommandKind = {
   mergeWithStreams: 14,
   runs: 15,
   fork: 48,
+  rewind: 52,
+  rewindStep: 53,
   snapshot: 16,
   rules: 17,
   ownership: 24,

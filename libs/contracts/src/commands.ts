@@ -2,6 +2,7 @@ import type { CommitSeq, Fence, GroupId, IdempotencyKey } from './identifiers';
 import type { ErrorCode, ErrorExtras } from './errors';
 import type { ChangeBatch, ObjectVersion, Provenance, Tags } from './changes';
 import type { ForkCommand, ForkResult, MergeMark } from './forks';
+import type { RewindCommand, RewindResult, RewindStepCommand } from './rewinds';
 import type { AppendToStream, StreamResult, StreamsCommand } from './streams';
 import { type ReportResult, RUN_IDS, type RunsCommand } from './runs';
 import type {
@@ -25,6 +26,8 @@ export type Command =
   | StreamsCommand
   | RunsCommand
   | ForkCommand
+  | RewindCommand
+  | RewindStepCommand
   | ExpireCommand
   | CompactCommand
   | TrimCommand
@@ -261,6 +264,7 @@ export type ClientCommand =
   | StreamsCommand
   | RunsCommand
   | ErasureCommand
+  | RewindCommand
   | ForkCommand;
 
 /** An active lease. */
@@ -408,6 +412,7 @@ export type OperationResult =
   | CallResult
   | StoredResult
   | ForkResult
+  | RewindResult
   | ReportResult
   | StreamResult;
 

@@ -2,6 +2,7 @@ export * from './identifiers';
 export * from './limits';
 export * from './errors';
 export type * from './forks';
+export type * from './rewinds';
 export * from './changes';
 export * from './commands';
 export * from './reads';

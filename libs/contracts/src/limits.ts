@@ -70,6 +70,8 @@ export const LIMITS = {
   /** Changes of a fork that one merge may apply, and conflicts that its error lists. */
   mergedChanges: 10_000,
   listedConflicts: 100,
+  /** Changed streams that the result of a rewind lists. */
+  rewindStreams: 1_000,
   /** Namespaces that inherit the settings of one configured namespace. Every node keeps their settings in memory. */
   inheritingForks: 1_000,
   /** Length of the delimiter that separates the segments of ids, in characters. */

@@ -18,6 +18,8 @@ import { OverBudget } from './store/budget';
 import { applyBuild, applyIndexes } from './fields/apply-indexes';
 import { applyFork } from './forks/apply-fork';
 import { applyMerge } from './forks/apply-merge';
+import { applyRewind, applyRewindStep } from './rewinds/apply-rewind';
+import { refuseLocked } from './rewinds/lock';
 import { applyOnce, recordedOutcome, recordOutcome } from './batch/idempotency';
 import { COUNTERS_KEY } from './store/keys';
 import { encodeLabelChanges, type LabelChange } from './rows/label-rows';
@@ -132,7 +134,7 @@ export class ApplyBatch {
     const { state } = this;
     const tsMs = state.counters.lastTsMs;
     state.beginCommand();
-    const started = refusalByRemoval(state, view) ?? this.start(view, tsMs);
+    const started = refusalByRemoval(state, view) ?? refuseLocked(state, view) ?? this.start(view, tsMs);
     let applied = 'outcome' in started ? started : yield* started;
     const isMerge = view.kind === 'write' && view.merge !== undefined && applied.changes.length > 0;
     if (isMerge || state.touchedRuns.length > 0) applied = yield* this.withRepairedRuns(view, tsMs, applied);
@@ -218,6 +220,10 @@ export class ApplyBatch {
         return onceInSteps(state, view, tsMs, applyRuns(view, { state, builder, tsMs }));
       case 'fork':
         return applyFork(state, view, tsMs);
+      case 'rewind':
+        return applyRewind(state, view, tsMs);
+      case 'rewindStep':
+        return applyRewindStep(view, { state, builder, tsMs });
       case 'erasure':
         return applyErasure(state, view, tsMs);
       case 'erasureStep':

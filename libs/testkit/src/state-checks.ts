@@ -51,6 +51,8 @@ function outcomeText(outcome: CommandOutcome): string {
       case 'draft':
       case 'forked':
       case 'merged':
+      case 'rewinding':
+      case 'rewound':
         return result.kind;
     }
   });

@@ -37,6 +37,7 @@ import {
   LIVE_MOVES_LEVEL,
   PROVENANCE_LEVEL,
   REMOVALS_LEVEL,
+  REWINDS_LEVEL,
   RULES_LEVEL,
   STAYS_LEVEL,
   STREAMS_LEVEL,
@@ -120,6 +121,15 @@ const COMMAND_RULES: CommandRules = {
     sender: 'client',
     fit: fitFork,
     copies: forkStep,
+  },
+  // The leader reserves the room of a rewind once it is planned. One that only deletes needs none.
+  rewind: { level: REWINDS_LEVEL, grows: false, needs: 'ownership', sender: 'client' },
+  rewindStep: {
+    level: REWINDS_LEVEL,
+    grows: false,
+    needs: 'ownership',
+    sender: 'leader',
+    copies: ({ ns }) => ({ work: 'rewind', ns, bytes: 0 }),
   },
   remove: { level: BULK_LEVEL, grows: false, needs: 'ownership', sender: 'client' },
   erasure: { level: levelOfErasure, grows: false, needs: 'ownership', sender: 'client' },

@@ -1,5 +1,5 @@
 import { type ObjectVersion, type ReadRequest, StateError } from '#contracts';
-import { evaluateRead, readFeed, refuseDiscarded } from '#state-machine';
+import { evaluateRead, isReadLocked, readFeed, refuseDiscarded } from '#state-machine';
 import { moved } from '../errors';
 import type { Clock } from '../ports';
 import type { ReadOptions, ReadResponse } from '../protocol/reads';
@@ -42,6 +42,8 @@ export async function readFrom(
   // The replica may have been removed while the page waited for its turn.
   const refuseMoved = (): void => {
     if (driver.get(replica.group) !== replica || !replica.ownership.mayRead(request.ns)) throw moved();
+    // The router repeats the read until the rewind is complete.
+    if (isReadLocked(replica.reader, request)) throw moved();
   };
   const evaluate = (part = request): ReadResponse => {
     refuseMoved();

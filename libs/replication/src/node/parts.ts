@@ -21,6 +21,7 @@ import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { type ReservationsPart, reservationsPart } from '../features/reservations/reservations-part';
 import { retentionPart } from '../features/retention/retention-part';
 import { Reviews } from '../features/reviews/reviews';
+import { type RewindsPart, rewindsPart } from '../features/rewinds/rewinds-part';
 import { rulesPart } from '../features/rules/rules-part';
 import { runMetricsPart, type RunMetricsPart } from '../features/runs/run-metrics-part';
 import { type SearchOperations, searchPart } from '../features/search/search-part';
@@ -39,6 +40,7 @@ export interface Features {
     readonly namespaces: NamespacesPart['operations'];
     readonly removals: RemovalsPart['operations'];
     readonly forks: ForksPart['operations'];
+    readonly rewinds: RewindsPart['operations'];
     readonly snapshots: SnapshotsPart['operations'];
     readonly claims: ClaimsPart['operations'];
     readonly watches: ChangesPart['operations'];
@@ -67,6 +69,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const moves = movesPart(context, reservations.copies);
   const namespaces = namespacesPart(context, moves);
   const forks = forksPart(context, settings, namespaces.operations, reservations.copies);
+  const rewinds = rewindsPart(context, settings, namespaces.operations, reservations.copies);
   const regions = regionsPart(context, settings);
   const removals = removalsPart(context, namespaces.operations);
   const erasure = erasurePart(context, settings, snapshots, removals.end);
@@ -84,6 +87,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       reviews,
       runMetrics,
       rulesPart(context),
+      rewinds,
       // Quotas refuse single operations, so they come before the stages that combine them.
       quotas,
       streamsPart(),
@@ -115,6 +119,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       namespaces: namespaces.operations,
       removals: removals.operations,
       forks: forks.operations,
+      rewinds: rewinds.operations,
       snapshots: snapshots.operations,
       claims: claims.operations,
       watches: changes.operations,

@@ -27,6 +27,7 @@ export function replicatedEngine(
     access,
     namespaces,
     forks,
+    rewinds: operations.rewinds,
     snapshots,
     write: (command, options) => router.write(command, options),
     read: (request, options) => router.read(request, options),

@@ -5,6 +5,7 @@ const COPY_WORK = {
   move: 'the move',
   fork: 'the fork',
   merge: 'the merge',
+  rewind: 'the rewind',
   erasure: 'the erasure',
   snapshot: 'the snapshot',
   catch_up: 'the copy of a replica',

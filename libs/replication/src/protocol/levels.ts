@@ -52,6 +52,7 @@ export const ENCODED_VECTORS_LEVEL = 8;
 export const RULES_LEVEL = 10;
 /** Empty groups end. Older nodes would ignore their mark, and don't report their snapshots. */
 export const EMPTY_GROUPS_LEVEL = 10;
+export const REWINDS_LEVEL = 10;
 /** A failed fork discards its draft. */
 export const DISCARD_LEVEL = 10;
 /** Claims of runs have listeners, and a waiting run can keep its lease. */

@@ -9,18 +9,16 @@ import { ChangeKind, Table } from '../store/format';
 import {
   changeKey,
   commitKey,
-  joinKey,
   namespacePrefix,
   readCommitKey,
   readPosition,
   versionKey,
 } from '../store/keys';
 import { versionOf } from '../history/read-history';
-import type { KeyRange, StateReader } from '../store/state-reader';
-import { ROW_BYTES, STEP_BYTES, type Steps } from '../store/steps';
+import { isNeededForRewind, rewindInProgress } from '../rewinds/lock';
+import { inPages } from '../store/pages';
+import type { Steps } from '../store/steps';
 import { UnservedRows } from '../moves/unserved-rows';
-
-type Row = readonly [key: Uint8Array, value: Uint8Array];
 
 /**
  * Removes commits, oldest first, while they are older than the retention time or beyond the retained number of
@@ -49,7 +47,10 @@ export function* applyCompact(state: BatchState, retention: CompactCommand, tsMs
     }
     lastSeq = seq;
     if (unserved.skip(ns, { commitSeq: seq as CommitSeq })) continue;
-    if (isNeededForRepair(state, ns, seq)) {
+    const isRewinding = isNeededForRewind(rows, ns, seq);
+    // A rejection makes the leader wait for its next tick.
+    if (isRewinding && seq === counters.historyFrom && removable.size === 0) return rewindInProgress();
+    if (isRewinding || isNeededForRepair(state, ns, seq)) {
       historyFrom = seq as CommitSeq;
       break;
     }
@@ -166,21 +167,6 @@ function* removeCommits(
   }
   if (ns.changes === 0) state.noteEmptied(ns.number);
   return keptFrom;
-}
-
-/** Reads many rows in one scan, because separate reads would be slow. No scan is open while the caller has a row. */
-function* inPages(rows: StateReader, { gte, lt }: KeyRange): Generator<Row> {
-  for (let from: Uint8Array | undefined = gte; from;) {
-    const page: Row[] = [];
-    let bytes = 0;
-    for (const row of rows.scan({ gte: from, lt })) {
-      page.push(row);
-      bytes += ROW_BYTES + row[1].length;
-      if (bytes >= STEP_BYTES) break;
-    }
-    from = bytes >= STEP_BYTES ? joinKey((page.at(-1) as Row)[0], Uint8Array.of(0)) : undefined;
-    yield* page;
-  }
 }
 
 function removeChange(

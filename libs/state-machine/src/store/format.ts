@@ -32,6 +32,8 @@ export const Table = {
   origins: 0x39,
   forkLinks: 0x3a,
   recordVersions: 0x3b,
+  rewinds: 0x3e,
+  rewindPlans: 0x3f,
   streams: 0x40,
   streamProducers: 0x41,
   streamData: 0x42,
@@ -67,6 +69,8 @@ export const NAMESPACE_TABLES = [
   Table.removedStreams,
   Table.origins,
   Table.forkLinks,
+  Table.rewinds,
+  Table.rewindPlans,
 ] as const;
 
 /** The type of row that an expiry row refers to. */

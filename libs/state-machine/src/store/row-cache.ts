@@ -7,7 +7,7 @@ const ABSENT = new Uint8Array(0);
 
 /**
  * Caches rows that point reads request repeatedly: heads, the versions that they refer to, and the few rows that
- * every command and read needs. Also caches that a namespace has no field indexes. A hit costs a hash lookup instead
+ * every command and read needs. Also caches that a namespace has no field indexes or rewind. A hit costs a hash lookup instead
  * of a call into the store.
  *
  * Invariant: a cached row equals the stored one. Every write must be passed to {@link wrote} before the next read.
@@ -35,8 +35,7 @@ export class RowCache implements StateReader {
     if (row === undefined) {
       row = this.older.get(key, hash);
       if (row !== undefined) this.older.forget(key, hash);
-      // Every write reads the row of field indexes, and almost no namespace has it.
-      row ??= this.base.get(key) ?? (key[0] === Table.fieldIndexes ? ABSENT : undefined);
+      row ??= this.base.get(key) ?? (isUsuallyAbsent(key) ? ABSENT : undefined);
       if (row !== undefined) this.keep(key, hash, row);
     }
     return row === ABSENT ? undefined : row;
@@ -208,6 +207,11 @@ class Generation {
   }
 }
 
+/** Every write reads these rows, and almost no namespace has them. */
+function isUsuallyAbsent(key: Uint8Array): boolean {
+  return key[0] === Table.fieldIndexes || key[0] === Table.rewinds;
+}
+
 function isCached(key: Uint8Array): boolean {
   const table = key[0];
   return (
@@ -216,6 +220,7 @@ function isCached(key: Uint8Array): boolean {
     table === Table.namespaces ||
     table === Table.counters ||
     table === Table.fieldIndexes ||
+    table === Table.rewinds ||
     table === Table.leases ||
     table === Table.recordTotals ||
     table === Table.streams ||

@@ -23,6 +23,7 @@ import {
 } from './crowded-state';
 import type { MeteredGroup, StoredObject } from './metered-group';
 import { claimRuns, reportRuns, sendRun, startRun } from './run-requests';
+import { rewind } from './rewind-commands';
 import { STAY_USES } from './heavy-stays';
 
 export type Use = (group: MeteredGroup, crowded: CrowdedState) => void;
@@ -146,6 +147,12 @@ export const HEAVY_USES: Readonly<Record<Command['kind'], Uses>> = {
   },
   removal: { begins: (group) => void group.succeed({ kind: 'removal', ns: RUNS_NS }) },
   forget: { ownership: (group) => void group.succeed({ kind: 'forget', ns: RUNS_NS, generation: 0 }) },
+  rewind: { begins: (group) => void rewind(group, LARGE_NS, group.commitSeq) },
+  rewindStep: {
+    'stops all runs': (group) => void rewind(group, RUNS_NS, 0),
+    'deletes and restores large objects': (group) =>
+      void rewind(group, LARGE_NS, rewind(group, LARGE_NS, 0).undoSeq),
+  },
   erasureRound: {
     opens: (group) => void group.succeed({ kind: 'erasureRound', round: 1, nodes: [], costMs: 1 }),
   },

@@ -1,0 +1,45 @@
+import { ApiProperty } from '@nestjs/swagger';
+import { POSITION, PositionField, TimeField } from '../requests/parameters';
+
+export class RewindDto {
+  @PositionField('Commit position to return to; required unless at is set', POSITION)
+  at_seq?: number | null;
+
+  @TimeField('at_seq')
+  at?: string | null;
+}
+
+export class RewindView {
+  @ApiProperty({ type: 'integer', description: 'Commit position to which the objects have returned' })
+  at_seq!: number;
+
+  @ApiProperty({ type: 'integer', description: 'A rewind to this commit position undoes this one' })
+  undo_seq!: number;
+
+  @ApiProperty({ type: 'integer', description: 'Commit position at which the rewind was complete' })
+  commit_seq!: number;
+
+  @ApiProperty({ type: 'integer' })
+  added!: number;
+
+  @ApiProperty({ type: 'integer' })
+  changed!: number;
+
+  @ApiProperty({ type: 'integer' })
+  removed!: number;
+
+  @ApiProperty({ type: 'integer', description: 'Objects of that moment whose time to live has ended since' })
+  expired!: number;
+
+  @ApiProperty({ type: 'integer' })
+  stopped_runs!: number;
+
+  @ApiProperty({
+    type: [String],
+    description: 'Streams that have changed since that moment, and stay as they are',
+  })
+  streams!: readonly string[];
+
+  @ApiProperty({ description: 'Whether more streams have changed than are listed' })
+  more_streams!: boolean;
+}

@@ -1,0 +1,48 @@
+import type { Provenance } from './changes';
+import type { ErrorCode, ErrorExtras } from './errors';
+import type { IdempotencyKey } from './identifiers';
+
+/**
+ * Begins a rewind (docs/adr/0240-rewinds.md), unless the request with this key already has a result. The leader carries it
+ * out in steps. Without `atSeq`, the command only returns that result, and has no results if there is none.
+ */
+export interface RewindCommand {
+  readonly kind: 'rewind';
+  readonly ns: string;
+  readonly atSeq?: number | undefined;
+  readonly idempotency: IdempotencyKey;
+  readonly provenance?: Provenance | undefined;
+}
+
+/** Continues the rewind with this `undoSeq`. A complete plan needs a `verdict`, which all other phases ignore. */
+export interface RewindStepCommand {
+  readonly kind: 'rewindStep';
+  readonly ns: string;
+  readonly undoSeq: number;
+  readonly verdict?: 'fits' | RewindRefusal | undefined;
+}
+
+/** The reason why a plan doesn't fit the quota or the disks. */
+export interface RewindRefusal {
+  readonly code: ErrorCode;
+  readonly detail: string;
+  readonly extras: ErrorExtras;
+}
+
+export interface RewindReport {
+  readonly atSeq: number;
+  /** The commit position at which the rewind began. A rewind to it restores the replaced objects. */
+  readonly undoSeq: number;
+  readonly added: number;
+  readonly changed: number;
+  readonly removed: number;
+  /** Objects of that moment whose time to live has ended since. */
+  readonly expired: number;
+  readonly stoppedRuns: number;
+  /** The first streams that have changed since that moment. They stay as they are. */
+  readonly streams: readonly string[];
+  readonly hasMoreStreams: boolean;
+}
+
+export type RewindResult =
+  { readonly kind: 'rewinding' } | { readonly kind: 'rewound'; readonly report: RewindReport };

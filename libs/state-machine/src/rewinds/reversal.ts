@@ -1,0 +1,141 @@
+// Returns objects to their versions at the moment of a rewind, by ordinary writes.
+import { decodeUtf8, encodeCommand, viewCommand, type WriteView } from '#codec';
+import type { ChangeBatch, Operation, PutOperation } from '#contracts';
+import type { OpenNamespace } from '../batch/batch-state';
+import { hasSameContent } from '../history/object-content';
+import { versionOf } from '../history/read-history';
+import { applyWrite } from '../objects/apply-write';
+import { readVersion } from '../query/matches';
+import { ChangeRow } from '../rows/change-row';
+import { HeadRow, readLabels } from '../rows/head-row';
+import { countLabelRows } from '../rows/label-rows';
+import type { ChangePosition, Rewind } from '../rows/rewind-rows';
+import type { CommitContext } from '../runs/runs-commit';
+import { changeKey, headKey } from '../store/keys';
+import { ROW_BYTES, type Steps } from '../store/steps';
+
+export interface RewindContext extends CommitContext {
+  readonly ns: OpenNamespace;
+  readonly rewind: Rewind;
+}
+
+/** The change that a rewind makes to one object. */
+interface Reversal {
+  /** Absent if the object needs no new version. */
+  readonly effect?: 'added' | 'changed' | 'removed' | undefined;
+  readonly live?: ChangeRow | undefined;
+  readonly restored?: ChangeRow;
+  readonly expiresAtMs?: number;
+  /** Whether the version of that moment has expired since. */
+  readonly hasExpired?: boolean;
+}
+
+/** The fields behind the body in the JSON of a version. */
+interface TrailingFields {
+  readonly parents: readonly string[];
+  readonly ttl_seconds?: number;
+  readonly not_before?: string;
+  readonly attempts?: number;
+  readonly created_at?: string;
+  readonly merge_order?: number;
+}
+
+/** The work of writing an object, however small it is. Fixed, because logs are replayed. */
+const WRITE_BYTES = 2_048;
+
+/** `first` is the object's first change after the moment, so it has ended the version of that moment. */
+export function reversalOf({ state, ns, tsMs }: RewindContext, first: ChangeRow): Reversal {
+  const { rows } = state;
+  const { id, endedSeq, endedOperation } = first;
+  const headRow = rows.get(headKey(ns.number, id, 0, id.length));
+  const head = headRow && new HeadRow(headRow);
+  const live = head?.isLive(tsMs) ? readVersion(rows, ns.number, head) : undefined;
+  if (endedSeq === 0) return { effect: live && 'removed', live };
+  const past = versionOf(rows, ns.number, endedSeq, endedOperation).row;
+  state.spend(past.jsonBytes + (live?.jsonBytes ?? 0));
+  if (live && hasSameContent(past.json, live.json)) return {};
+  const { expiresAtMs } = live && isRenewalOf(past, live) ? live : past;
+  if (expiresAtMs !== 0 && expiresAtMs <= tsMs) return { effect: live && 'removed', live, hasExpired: true };
+  return { effect: live ? 'changed' : 'added', live, restored: past, expiresAtMs };
+}
+
+/** Renewals stay. Otherwise a rewind would delete the changed objects of an active session, and keep the others. */
+function isRenewalOf(past: ChangeRow, live: ChangeRow): boolean {
+  if (past.expiresAtMs === 0 || past.createdSeq !== live.createdSeq) return false;
+  return trailingFields(past).ttl_seconds === trailingFields(live).ttl_seconds;
+}
+
+/** Estimates the bytes that a reversal adds to the state. Deletions need no room, as on a nearly full disk. */
+export function storedBytes({ restored }: Reversal): number {
+  return restored ? restored.row.length + labelBytes(restored) : 0;
+}
+
+function labelBytes(version: ChangeRow): number {
+  return 2 * version.labels.length + (ROW_BYTES + version.id.length) * countLabelRows(version);
+}
+
+/** Reverses the objects of these first changes in one commit. Pays for each before it takes the next. */
+export function* writeReversals(
+  context: RewindContext,
+  firstChanges: Iterable<ChangePosition>,
+): Steps<readonly ChangeBatch[]> {
+  const { state, ns, rewind, tsMs } = context;
+  const operations: Operation[] = [];
+  const commits = new Set<string>();
+  for (const { seq, operation } of firstChanges) {
+    if (state.takePause()) yield;
+    const row = state.rows.get(changeKey(ns.number, seq, operation));
+    // The state was restored from a snapshot, in which a later erasure has removed the change.
+    if (!row) continue;
+    const first = new ChangeRow(row);
+    const reversal = reversalOf(context, first);
+    const { effect, live, restored, expiresAtMs = 0 } = reversal;
+    if (reversal.hasExpired) rewind.report.expired += 1;
+    if (effect === undefined) continue;
+    rewind.report[effect] += 1;
+    rewind.unwrittenBytes -= storedBytes(reversal);
+    state.spend(WRITE_BYTES + storedBytes(reversal) + (live ? live.jsonBytes + labelBytes(live) : 0));
+    if (restored) {
+      const fields = trailingFields(restored);
+      commits.add(`${first.endedSeq} ${fields.merge_order}`);
+      const createdMs = timeOf(fields.created_at) ?? 0;
+      const copied = { timeMs: tsMs, createdMs, expiresAtMs, mergeOrder: commits.size - 1 };
+      operations.push({ copied, ...putOf(restored, fields) });
+    } else {
+      operations.push({ op: 'delete', id: decodeUtf8(first.id) });
+    }
+  }
+  return operations.length === 0 ? [] : yield* write(context, operations);
+}
+
+function* write(context: RewindContext, operations: readonly Operation[]): Steps<readonly ChangeBatch[]> {
+  const { ns, rewind, tsMs } = context;
+  const options = { provenance: rewind.provenance, withCreatedAt: true, countsHistory: true } as const;
+  const bytes = encodeCommand({ kind: 'write', ns: ns.name, operations, ...options }, tsMs);
+  const { outcome, changes } = yield* applyWrite(viewCommand(bytes) as WriteView, context);
+  if (outcome.kind === 'rejected') throw new Error(`a write of a rewind was rejected: ${outcome.code}`);
+  return changes;
+}
+
+function putOf({ id, labels, json, body }: ChangeRow, fields: TrailingFields): PutOperation {
+  const { type, tags } = readLabels(labels);
+  return {
+    op: 'put',
+    id: decodeUtf8(id),
+    type,
+    tags,
+    bodyJson: decodeUtf8(json, body.start, body.end),
+    parents: fields.parents,
+    attempts: fields.attempts ?? 0,
+    ttlSeconds: fields.ttl_seconds,
+    notBeforeMs: timeOf(fields.not_before),
+  };
+}
+
+function trailingFields({ json, body }: ChangeRow): TrailingFields {
+  return JSON.parse(`{${decodeUtf8(json, body.end + 1)}`) as TrailingFields;
+}
+
+function timeOf(text: string | undefined): number | undefined {
+  return text === undefined ? undefined : Date.parse(text);
+}
