@@ -3,6 +3,7 @@ import { commitSeq } from '#contracts';
 import { DEFAULT_GROUP, NO_SETTINGS, type NamespaceSettings } from '#replication';
 import { readApplied, skipPositions } from '#state-machine';
 import { DEFAULT_STATE_MEMORY, RocksStateStores } from '#storage';
+import { until } from '../../../tools/launcher/until';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
 /** Goal: a fork is safe to retry, loosens no setting, and works after a restore. Method: a real server. */
@@ -12,6 +13,7 @@ beforeAll(async () => {
     CAP_KEY_ACTIVE: KEY,
     AUDIT_DATA_ACCESS: 'writes',
     QUOTA_OBJECTS: '50',
+    ERASURE_ROUNDS_PER_DAY: '1000',
     HISTORY_RETENTION_SECONDS: '3600',
     HISTORY_RETENTION_BYTES: '1000000',
   });
@@ -80,6 +82,31 @@ describe('an idempotency key', () => {
     expect((await fork('template', 'trial-c', 'k', bob)).status).toBe(422);
     expect((await fork('template', 'trial-d', 'k')).status).toBe(201);
   });
+});
+
+it('replaces a namespace that has had erasures, and keeps them', async () => {
+  const stateOf = async (id: string) => (await get(`tenant/erasures/${id}`)).json()['state'];
+  const erase = async (prefix: string): Promise<string> => {
+    const { id } = (await test.send('POST', '/v1/tenant/erase', { json: { prefix }, token })).json<{
+      id: string;
+    }>();
+    await until('the removal', async () => (await stateOf(id)) !== 'removing');
+    return id;
+  };
+  for (const id of ['ada', 'bo', 'cy']) await put('tenant', id);
+  const done = await erase('bo');
+  await until('the first receipt', async () => (await stateOf(done)) === 'done');
+  const resume = test.holdCommands('erasureRound');
+  const pending = await erase('cy');
+  await fork('tenant', 'tenant-copy');
+  await test.send('DELETE', '/v1/tenant', { token });
+  expect((await fork('tenant-copy', 'tenant')).status).toBe(201);
+  resume();
+  expect((await get('tenant/objects')).json()).toMatchObject([{ id: 'ada' }]);
+  expect((await get(`tenant/erasures/${done}`)).json()).toMatchObject({
+    receipt: { forks: ['tenant-copy'] },
+  });
+  await until('the receipt', async () => (await stateOf(pending)) === 'done');
 });
 
 describe('the settings of a fork', () => {

@@ -110,7 +110,7 @@ export interface Timeline {
   readonly oldest: TimedPosition;
   readonly newest: TimedPosition;
   readonly at: TimedPosition;
-  /** Whether the namespace has no objects, streams, leases or erasures now. */
+  /** Whether the namespace has no objects, streams or leases now. */
   readonly isEmpty: boolean;
   readonly origin?: NamespaceOrigin;
 }

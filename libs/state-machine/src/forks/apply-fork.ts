@@ -7,9 +7,12 @@ import { Table } from '../store/format';
 import { applyOnce, copyNewestRecords } from '../batch/idempotency';
 import { changeKey, namespacePrefix } from '../store/keys';
 import { parseSingularPath } from '../json/singular-path';
-import { rejected, unchanged } from '../rows/rejection';
+import { erasureInProgress, rejected, unchanged } from '../rows/rejection';
 import { addEntry } from './copy';
 import { storeDraft } from './drafts';
+import { keepErasures } from './kept-erasures';
+import { countedErasures } from '../rows/erasure-rows';
+import type { Steps } from '../store/steps';
 import {
   encodeForkRow,
   isEmpty,
@@ -22,7 +25,11 @@ import {
 /** A draft without a step for this long is discarded: the node that built it has failed. */
 const DRAFT_MS = 60_000;
 
-export function applyFork(state: BatchState, { ns, step, entries }: ForkCommand, tsMs: number): Applied {
+export function applyFork(
+  state: BatchState,
+  { ns, step, entries }: ForkCommand,
+  tsMs: number,
+): Applied | Steps<Applied> {
   const { counters, rows } = state;
   const keep = (number: number, fork: UnfinishedFork): Applied => {
     storeDraft(state, number, { dueMs: tsMs + DRAFT_MS, ns, fork });
@@ -79,12 +86,12 @@ function applyKey(
 }
 
 /** Gives the target's name to the draft. Earlier rows of the target become a discarded draft. */
-function finish(
+function* finish(
   state: BatchState,
   name: string,
   step: Extract<ForkStep, { action: 'finish' }>,
   tsMs: number,
-): Applied {
+): Steps<Applied> {
   const { counters, rows } = state;
   const replaced = state.namespace(name);
   const known = replaced && readOrigin(rows, replaced.number);
@@ -94,6 +101,7 @@ function finish(
   if (replaced) {
     if (replaced.commitSeq !== step.replacedSeq || !isEmpty(rows, replaced))
       return rejected('namespace_not_empty', 'the target was written during the fork; choose another name');
+    if (countedErasures(rows, replaced.number) > 0) return erasureInProgress();
     state.setFieldIndexes(replaced, []);
     state.dropNamespace(replaced);
     storeDraft(state, replaced.number, { dueMs: tsMs + 1, ns: name });
@@ -101,6 +109,7 @@ function finish(
   const ns = state.nameNamespace(namespaceOf(name, step.draft.number, fork));
   state.setFieldIndexes(ns, state.fieldIndexes(ns));
   storeDraft(state, ns.number, undefined);
+  if (replaced) yield* keepErasures(state, replaced, ns);
   if (replaced && step.keepsRecords) copyNewestRecords(state, replaced.number, ns, tsMs);
   // Expire commands have skipped the rows of the draft.
   counters.expiryFromMs = Math.min(counters.expiryFromMs, fork.beganMs);

@@ -13,7 +13,7 @@ import type {
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { applyOnce, recordedOutcome, recordOutcome } from '../batch/idempotency';
 import { countedErasures } from '../rows/erasure-rows';
-import { rejected, unchanged } from '../rows/rejection';
+import { erasureInProgress, rejected, unchanged } from '../rows/rejection';
 import { encodeRewind, type Rewind, rewindKey, rewindOf } from '../rows/rewind-rows';
 import { Rules } from '../rows/rules-row';
 import type { CommitContext } from '../runs/runs-commit';
@@ -60,11 +60,7 @@ function refuseToBegin({ rows }: BatchState, ns: OpenNamespace, atSeq: number): 
     return rejected('compacted', 'that moment has left the history; choose a later one', {
       first_available: ns.compactedThrough + 1,
     });
-  // The history still has versions that such an erasure is about to remove.
-  if (countedErasures(rows, ns.number) === 0) return undefined;
-  return rejected('not_ready', 'an erasure is removing data of the namespace; try again shortly', {
-    retry_after: 1,
-  });
+  return countedErasures(rows, ns.number) > 0 ? erasureInProgress() : undefined;
 }
 
 export function* applyRewindStep(command: RewindStepCommand, commit: CommitContext): Steps<Applied> {

@@ -4,6 +4,7 @@ import type { CopiedTotals, ForkLink, ForkSource, NamespaceOrigin } from '#contr
 import { Table } from '../store/format';
 import { joinKey, namespacePrefix, prefixRange, tableRange } from '../store/keys';
 import { type NamespaceRow, readNamespace } from './namespaces';
+import { readRules, Rules } from './rules-row';
 import type { StateReader } from '../store/state-reader';
 
 /** A namespace number without a name. From `dueMs` on, expire commands remove its rows. */
@@ -86,9 +87,11 @@ export function readLinksOf(
   }));
 }
 
-/** Whether a namespace has no objects, streams, leases or erasures, so that a fork can replace it. */
+/** Whether a namespace has no objects, streams or leases, so that a fork can replace it. */
 export function isEmpty(reader: StateReader, { number, objects }: NamespaceRow): boolean {
   const hasRows = (table: number): boolean =>
     [...reader.scan({ ...prefixRange(namespacePrefix(table, number)), limit: 1 })].length > 0;
-  return objects === 0 && ![Table.streams, Table.leases, Table.erasures, Table.erasureReceipts].some(hasRows);
+  if (objects > 0 || [Table.streams, Table.leases].some(hasRows)) return false;
+  // Under earlier rules, a fork didn't keep the erasures of its target.
+  return readRules(reader) >= Rules.budget || ![Table.erasures, Table.erasureReceipts].some(hasRows);
 }

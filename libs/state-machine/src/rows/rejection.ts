@@ -8,6 +8,13 @@ export function rejected(code: ErrorCode, detail: string, extras?: ErrorExtras):
   return { outcome, changes: NO_CHANGES };
 }
 
+/** Refuses a command that must not use or replace a history from which an erasure is removing versions. */
+export function erasureInProgress(): Applied {
+  return rejected('not_ready', 'an erasure is removing data of the namespace; try again shortly', {
+    retry_after: 1,
+  });
+}
+
 /** The result of a command that changed no object. */
 export function unchanged(outcome: CommandOutcome): Applied {
   return { outcome, changes: NO_CHANGES };

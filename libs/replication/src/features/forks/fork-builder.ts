@@ -59,7 +59,7 @@ export class ForkBuilder {
     if (!target.isEmpty)
       throw new StateError(
         'namespace_not_empty',
-        'The target has objects, streams, leases or erasures. Choose another name, or delete its data.',
+        'The target has objects, streams or leases. Choose another name, or delete its data.',
       );
     // The fork replaces the history of an emptied namespace.
     if (target.newest.seq > 0) request.authorizeDeletion(to);
