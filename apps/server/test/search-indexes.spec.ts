@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { StateError, VECTOR_METRICS, type VectorMetric } from '#contracts';
 import { Search, type SearchQuery } from '#search';
+import { until } from '../../../tools/launcher/until';
 import { readOptions } from '../src/api/requests/parameters';
 import { startTestServer, type TestServer } from './test-server';
 
@@ -158,6 +159,25 @@ it('is built in advance only for the fields that the settings name', async () =>
   expect(searches.indexes.stats()).toMatchObject({ ready: 1, building: 0 });
   expect(await count('a', 'nut')).toBe(1);
   expect(searches.indexes.stats()).toMatchObject({ ready: 2 });
+});
+
+it('is only read again after its own namespace has changed', async () => {
+  for (const ns of ['a', 'b']) {
+    await store(ns, 'one', 'nut');
+    await test.engine.namespaces.setSearch(ns, { text: ['$'] });
+  }
+  const read = jest.spyOn(test.engine, 'read');
+  const maintained = async (): Promise<Set<string>> => {
+    read.mockClear();
+    await searches.indexes.maintain();
+    return new Set(read.mock.calls.map(([{ ns }]) => ns));
+  };
+  await until('idle indexes', async () => (await maintained()).size === 0);
+  // The server's own indexes read through the same engine, and may still be catching up.
+  await until('an update of only the changed index', async () => {
+    await store('b', 'one', 'fig');
+    return [...(await maintained())].join() === 'b';
+  });
 });
 
 it('loses erased words without a rebuild, and all its files with the replica', async () => {

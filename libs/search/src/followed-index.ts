@@ -35,6 +35,10 @@ export async function readFeed(
 /** The main thread's record of an index in the search thread. It follows the feed of its namespace, like a client. */
 export class FollowedIndex {
   isOpen = true;
+  /** Whether its namespace may have changed since `follow` last read it. */
+  mayLag = true;
+  /** Whether the settings keep it without searches. */
+  isRequired = false;
   searchedMs = performance.now();
   /** The highest commit position that the index must reach. */
   private target = 0 as CommitSeq;
@@ -54,6 +58,15 @@ export class FollowedIndex {
 
   get isDurable(): boolean {
     return this.place.hasReplica && !this.place.isSpare;
+  }
+
+  /** A node without a replica has to request the changes of a namespace. */
+  get needsFollowing(): boolean {
+    return this.mayLag || this.needsSaving || !this.place.hasReplica;
+  }
+
+  private get needsSaving(): boolean {
+    return this.isOpen && this.isDurable && this.status.isLarge && this.status.hasUnsavedChanges;
   }
 
   get position(): CommitSeq {
@@ -80,6 +93,7 @@ export class FollowedIndex {
     this.isFollowing = true;
     try {
       for (let reached = this.position; this.isOpen; await delay(FOLLOW_MS)) {
+        this.mayLag = false;
         const { next, erasedThrough } = await this.catchUp();
         if (feedPosition(next) === 0 && reached > 0) return false;
         if (erasedThrough !== this.purgedThrough) await this.purgeThrough(erasedThrough);
@@ -93,13 +107,16 @@ export class FollowedIndex {
     }
   }
 
-  /** Resolves once neither the index nor its files have anything that the namespace has lost so far. */
-  async purge(): Promise<void> {
-    await this.purgeThrough((await this.catchUp()).erasedThrough);
+  /** Removes all that the namespace has lost so far from the index and its files. Returns `false` if the namespace is gone. */
+  async purge(): Promise<boolean> {
+    const { next, erasedThrough } = await this.catchUp();
+    if (feedPosition(next) === 0) return false;
+    await this.purgeThrough(erasedThrough);
+    return true;
   }
 
   async save(): Promise<void> {
-    if (!this.isOpen || !this.isDurable || !this.status.isLarge || !this.status.hasUnsavedChanges) return;
+    if (!this.needsSaving) return;
     this.savedMs = performance.now();
     this.status = await this.options.thread.call('save', this.name);
   }

@@ -12,8 +12,8 @@ import { type IndexSpec, type IndexStatus, newState } from './search-index';
 import { SearchThread, type ThreadCall } from './search-thread';
 
 export interface OpenIndexesOptions extends Omit<IndexStoreOptions, 'keptBytes'> {
-  readonly engine: Pick<Engine, 'read' | 'readiness' | 'disk'> & {
-    readonly namespaces: Pick<NamespaceOperations, 'settings' | 'searchable' | 'hasReplica'>;
+  readonly engine: Pick<Engine, 'read' | 'readiness' | 'disk' | 'search'> & {
+    readonly namespaces: Pick<NamespaceOperations, 'settings' | 'hasReplica'>;
   };
   readonly onWarning: (what: string, error: unknown) => void;
 }
@@ -52,6 +52,9 @@ export class OpenIndexes implements DerivedData {
   private readonly maxIndexes: number;
   /** The last file of an index for which the disk had no room, until it has. */
   private unsaved: { readonly ns: string | undefined; readonly bytes: number } | undefined;
+  /** The namespaces that the next call of `maintain` examines; `undefined` for all. */
+  private changed: Set<string> | undefined;
+  private readonly stopFollowing: () => void;
   private hasBeenReady = false;
   private isStopped = false;
 
@@ -70,6 +73,10 @@ export class OpenIndexes implements DerivedData {
     this.follower = { engine: options.engine, thread: this.thread, pages: new Lanes(PAGES_IN_FLIGHT) };
     this.maxIndexes = Math.max(LEAST_INDEXES, options.memoryBytes / BYTES_PER_INDEX);
     this.ready = this.openSaved([]);
+    this.stopFollowing = options.engine.search.follow((ns) => {
+      if (ns === undefined) this.changed = undefined;
+      else this.changed?.add(ns);
+    });
   }
 
   /** Returns the index with this content, if there is one. */
@@ -104,33 +111,30 @@ export class OpenIndexes implements DerivedData {
 
   /** Builds the indexes of this node's replicas, updates indexes and drops obsolete ones. Call it twice a second. */
   async maintain(): Promise<void> {
-    const { namespaces } = this.options.engine;
     await this.ready;
     // Until a started node has applied its log, it may lack the settings and the replicas of its saved indexes.
     this.hasBeenReady ||= this.options.engine.readiness().every(({ ok }) => ok);
     if (!this.hasBeenReady || this.isStopped) return;
     if (this.diskRefusal() === undefined) this.unsaved = undefined;
     const nowMs = performance.now();
-    for (const [key, untilMs] of this.refused) if (untilMs < nowMs) this.refused.delete(key);
-    const required = new Set<string>();
-    for (const ns of namespaces.searchable())
-      for (const spec of configuredSpecs(ns, namespaces.settings(ns)?.search)) {
-        const key = kindOf(spec);
-        required.add(key);
-        if (!this.indexes.has(key) && !this.refused.has(key) && this.indexes.size < this.maxIndexes)
-          this.open(spec);
-      }
-    const due = [...this.indexes].slice(0, MAINTAINED_INDEXES);
-    for (const [key, index] of due) {
-      // Moves it to the end of the map, so that all indexes get their turn.
-      this.indexes.delete(key);
-      this.indexes.set(key, index);
-      const { spec, isLarge } = index.status;
-      const isIdle = nowMs - index.searchedMs > IDLE_MS[isLarge && index.isDurable ? 'saved' : 'small'];
-      const isOutdated = !isCurrent(spec, namespaces.settings(spec.ns)?.search) || this.hasMoved(index);
-      if (isOutdated || (isIdle && !required.has(key))) this.drop(index);
+    for (const [key, untilMs] of this.refused) {
+      if (untilMs >= nowMs) continue;
+      this.refused.delete(key);
+      this.changed = undefined;
     }
-    await Promise.all(due.map(([, index]) => this.follow(index)));
+    const { changed } = this;
+    this.changed = new Set();
+    for (const spec of this.requiredSpecs(changed)) {
+      if (this.indexes.size >= this.maxIndexes) break;
+      if (!this.indexes.has(kindOf(spec)) && !this.refused.has(kindOf(spec))) this.open(spec);
+    }
+    const due: FollowedIndex[] = [];
+    for (const index of this.indexes.values()) {
+      index.mayLag ||= changed?.has(index.status.spec.ns) ?? true;
+      if (due.length < MAINTAINED_INDEXES && (index.needsFollowing || isIdle(index, nowMs))) due.push(index);
+    }
+    for (const index of due) this.keepOrDrop(index, nowMs);
+    await Promise.all(due.map((index) => this.follow(index)));
   }
 
   /** Brings an index up to date in the background. */
@@ -138,6 +142,7 @@ export class OpenIndexes implements DerivedData {
     try {
       if (!(await index.follow())) this.drop(index);
     } catch (error) {
+      index.mayLag = true;
       if (!(error instanceof StateError)) this.options.onWarning('search index not updated; retrying', error);
       else if (['region_not_allowed', 'compacted'].includes(error.code)) this.drop(index);
     }
@@ -150,10 +155,11 @@ export class OpenIndexes implements DerivedData {
     try {
       for (const index of [...this.indexes.values()]) {
         if (!namespaces.includes(index.status.spec.ns)) continue;
-        await index.purge().catch((error: unknown) => {
+        const isPurged = await index.purge().catch((error: unknown) => {
           if (error instanceof StateError && error.code === 'draining') throw error;
-          this.drop(index);
+          return false;
         });
+        if (!isPurged) this.drop(index);
       }
       const saved = await this.savedNames();
       if (ready !== this.ready) return false;
@@ -177,15 +183,31 @@ export class OpenIndexes implements DerivedData {
     await this.ready;
     await Promise.allSettled([...this.indexes.values()].map((index) => index.save()));
     this.isStopped = true;
+    this.stopFollowing();
     this.forget([...this.indexes.values()].map(({ name }) => name));
     await this.thread.stop();
   }
 
+  private *requiredSpecs(among: Iterable<string> | undefined): Iterable<IndexSpec> {
+    const { namespaces, search } = this.options.engine;
+    for (const ns of search.indexedInAdvance(among))
+      yield* configuredSpecs(ns, namespaces.settings(ns)?.search);
+  }
+
+  private keepOrDrop(index: FollowedIndex, nowMs: number): void {
+    const { spec } = index.status;
+    const { key } = index.place;
+    // Moves it to the end of the map, so that all indexes get their turn.
+    this.indexes.delete(key);
+    this.indexes.set(key, index);
+    index.isRequired = [...this.requiredSpecs([spec.ns])].some((required) => kindOf(required) === key);
+    const isOutdated = !isCurrent(spec, this.options.engine.namespaces.settings(spec.ns)?.search);
+    if (isOutdated || this.hasMoved(index) || isIdle(index, nowMs)) this.drop(index);
+  }
+
   private noteUnsaved(name: string, bytes: number): void {
     const ns = [...this.indexes.values()].find((index) => index.name === name)?.status.spec.ns;
-    // The wait is reported to all nodes, which only have the names of namespaces with settings.
-    const hasSettings = ns !== undefined && this.options.engine.namespaces.settings(ns) !== undefined;
-    this.unsaved = { ns: hasSettings ? ns : undefined, bytes };
+    this.unsaved = { ns, bytes };
   }
 
   /** Also renews the wait in the node's status. */
@@ -259,19 +281,24 @@ export class OpenIndexes implements DerivedData {
 
   private drop(index: FollowedIndex | undefined): void {
     if (index?.isOpen !== true) return;
-    index.isOpen = false;
-    this.indexes.delete(index.place.key);
+    this.close(index);
     // The call only fails if the thread has ended.
     this.thread.call('drop', index.name).catch(() => undefined);
+  }
+
+  /** The next call of `maintain` replaces the index, if the settings require one. */
+  private close(index: FollowedIndex): void {
+    index.isOpen = false;
+    this.indexes.delete(index.place.key);
+    this.changed?.add(index.status.spec.ns);
   }
 
   /** Closes indexes that the thread no longer has. */
   private forget(names: readonly string[], isRefused = false): void {
     const forgotten = new Set(names);
-    for (const [key, index] of this.indexes) {
+    for (const index of this.indexes.values()) {
       if (!forgotten.has(index.name)) continue;
-      index.isOpen = false;
-      this.indexes.delete(key);
+      this.close(index);
       if (isRefused) this.refused.set(kindOf(index.status.spec), performance.now() + REFUSAL_MS);
     }
   }
@@ -286,6 +313,10 @@ function keysOf(spec: IndexSpec): readonly string[] {
   const kind = kindOf(spec);
   if (!spec.hasOwnField) return [kind];
   return [...Array.from({ length: SAVED_FIELDS }, (_, at) => `${kind} ${at}`), kind + SPARE];
+}
+
+function isIdle({ isRequired, isDurable, searchedMs, status }: FollowedIndex, nowMs: number): boolean {
+  return !isRequired && nowMs - searchedMs > IDLE_MS[status.isLarge && isDurable ? 'saved' : 'small'];
 }
 
 function isEmpty({ isComplete, objects }: IndexStatus): boolean {
