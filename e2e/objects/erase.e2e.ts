@@ -219,3 +219,42 @@ test(
   },
   TEST_TIMEOUT_MS,
 );
+
+test(
+  'a removal reaches every file, and keeps the snapshots and other namespaces',
+  async () => {
+    await Cluster.with({ nodes: 1, environment: ENVIRONMENT }, async ({ nodes }) => {
+      const node = nodes[0]!;
+      const client = clientOf(node);
+      const marker = newMarker();
+      const settings = `/admin/namespaces/${encodeURIComponent(NS)}`;
+      await store(client, marker);
+      await client.put('stays', { id: 'a', body: 'kept' });
+      await client.request('PUT', `/v1/${encodeURIComponent(NS)}/streams/chat`, { body: [marker] });
+      await takeSnapshot(node.url);
+      await place(node, NS, { replicas: 2, indexes: ['$.note'], search: SEARCH });
+      await client.search(NS, { text: marker });
+      for (const body of [' ', '.']) await client.put(NS, { id: 'large', body: body.repeat(600_000) });
+      await client.search(NS, { text: marker });
+      await node.terminate();
+      await node.start();
+      expect(await kindsWith(node, marker)).toEqual(expect.arrayContaining(['.wal', '.sst', '.segment']));
+      const { snapshot_id: id } = await takeSnapshot(node.url);
+
+      await client.request('POST', `${settings}/removal`);
+      const refused = [client.put(NS, { id: marker }), client.request('PUT', settings, { body: {} })];
+      await Promise.all(
+        refused.map((request) => expect(request).rejects.toMatchObject({ code: 'conflict' })),
+      );
+      await until('the receipt', async () => {
+        const { json } = await client.request('GET', `${settings}/removal`);
+        return (json as { state: string }).state === 'done';
+      });
+      expect(await kindsWith(node, marker)).toEqual([]);
+      expect((await listSnapshots(node.url)).map(({ snapshot_id }) => snapshot_id)).toContain(id);
+      expect(await client.get('stays', 'a')).toMatchObject({ body: 'kept' });
+      await expect(client.request('GET', settings)).rejects.toMatchObject({ code: 'not_found' });
+    });
+  },
+  TEST_TIMEOUT_MS,
+);

@@ -149,6 +149,8 @@ const OPERATIONS = [
   ['post', '/admin/trim-wal'],
   ['put', '/admin/namespaces/{ns}'],
   ['put', '/admin/namespaces/{ns}/search'],
+  ['post', '/admin/namespaces/{ns}/removal'],
+  ['get', '/admin/namespaces/{ns}/removal'],
   ['get', '/admin/namespaces/{ns}'],
   ['get', '/admin/namespaces'],
   ['delete', '/admin/namespaces/{ns}'],

@@ -10,6 +10,7 @@ export {
   type Erasure,
   type ErasureRound,
   hasErasedNothing,
+  hasErasures,
   isRemoving,
   isRoundOpen,
   NOTHING_ERASED,
@@ -20,6 +21,7 @@ export {
 } from './rows/erasure-rows';
 export { type PendingErasure, pendingErasures } from './erasure/pending-erasures';
 export * from './erasure/snapshot-erasure';
+export { NamespacesInSnapshot } from './erasure/namespaces-in-snapshot';
 export { hasClosingStep, nextRemoval } from './erasure/due-erasures';
 export { nextRoundMs, receiptDueMs, roundCostMs } from './erasure/round-pace';
 export { BEING_REMOVED, isRefusedByRemoval } from './erasure/apply-removal';

@@ -1,5 +1,5 @@
 import { commitSeq, type ChangeBatch, type CommitSeq, type GroupId, type MemberId } from '#contracts';
-import { evaluateRead, type StateReader } from '#state-machine';
+import { evaluateRead, newestChange, type StateReader } from '#state-machine';
 import { DEFAULT_GROUP, homeGroupIds, homeOf } from '../group/default-group';
 import { homeAmong } from '../group/home-rules';
 import { isPattern, prefixOf } from '../group/prefix-map';
@@ -46,6 +46,8 @@ export class Directory {
   private readonly marks = new Map<string, CommitSeq>();
   private level: number;
   private changes = 0;
+  /** No document was deleted after this commit position. */
+  private deletedThrough = 0;
 
   /** `founders` are the members of a new cluster until it has documents. */
   constructor(
@@ -62,9 +64,12 @@ export class Directory {
     return homes === undefined ? homeOf(ns, this.homeGroups) : homeAmong(homes, ns);
   }
 
-  /** Returns the document with which a namespace begins. */
+  /**
+   * Returns the document with which a namespace begins. Groups may still have rows from a deleted document of that name.
+   * Each write of a document adds at most 2 to its generation, so none of these rows has a higher one.
+   */
   firstDocument(ns: string): NamespaceDocument {
-    return { ...neverPlaced(ns, this.homeOf(ns)), dropped: true };
+    return { ...neverPlaced(ns, this.homeOf(ns)), dropped: true, generation: 2 * this.deletedThrough };
   }
 
   groupOf(ns: string): GroupId {
@@ -119,7 +124,7 @@ export class Directory {
     return this.level;
   }
 
-  /** All namespaces that were ever configured, including those whose settings were removed. */
+  /** The namespaces with settings, and those without that are not at home or have left bytes in other groups. */
   get namespaces(): ReadonlyMap<string, Versioned<NamespaceDocument>> {
     return this.namespacesByName;
   }
@@ -204,6 +209,7 @@ export class Directory {
     this.refreshNodesAndGroups(reader);
     for (const ns of this.namespacesByName.keys()) this.forgetNamespace(ns);
     this.marks.clear();
+    this.deletedThrough = newestChange(reader, META_NAMESPACES.namespaces);
     this.patterns.clear();
     for (const stored of rows(reader, META_NAMESPACES.namespaces)) this.take(stored);
   }
@@ -215,8 +221,9 @@ export class Directory {
   follow(reader: StateReader, changes: readonly ChangeBatch[]): ReadonlySet<string> {
     const moved = new Set<string>();
     if (changes.some(({ ns }) => ns !== META_NAMESPACES.namespaces)) this.refreshNodesAndGroups(reader);
-    for (const { ns, events } of changes) {
+    for (const { ns, events, commitSeq: position } of changes) {
       if (ns !== META_NAMESPACES.namespaces) continue;
+      if (events.some(({ object }) => object === undefined)) this.deletedThrough = position;
       for (const { id, object } of events) {
         const before = this.routeOf(id);
         if (object === undefined) this.forgetNamespace(id);

@@ -114,7 +114,7 @@ export interface NamespaceSettings {
   readonly inheritedFrom?: string | undefined;
 }
 
-/** A configured namespace, identified by its name. Documents are never deleted, so generations only grow. */
+/** A configured namespace, identified by its name. Its generation only grows, also across a deletion of the document. */
 export interface NamespaceDocument {
   readonly ns: string;
   readonly settings: NamespaceSettings;

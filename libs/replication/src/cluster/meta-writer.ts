@@ -97,6 +97,19 @@ export class MetaWriter {
     await this.writeSettings([unchanged(patternOf(prefix), version), ...namespaces.map(putNamespace)]);
   }
 
+  /** Deletes the documents of namespaces, all or none, unless one of them or a pattern has changed. */
+  async deleteNamespaces(
+    namespaces: readonly Versioned<NamespaceDocument>[],
+    removals: CommitSeq | undefined,
+  ): Promise<void> {
+    const deletions = namespaces.map(({ ns, version }): Operation => ({
+      op: 'delete',
+      id: ns,
+      ifMatch: version,
+    }));
+    await this.writeSettings([unchanged(REMOVALS_MARK, removals), ...deletions]);
+  }
+
   /** Records the progress of a pattern. */
   async writePattern(pattern: Versioned<PatternDocument>): Promise<void> {
     await this.writeSettings([putPattern(pattern)]);

@@ -12,9 +12,7 @@ import { COUNTERS_KEY, fieldPrefix, keyAfter, namespacePrefix, prefixRange } fro
 import { type NamespaceRow, readNamespace } from '../rows/namespaces';
 import { ObjectFilter } from '../planner/object-filter';
 import type { Digest } from '../rows/object-row';
-import { decodeOwnership } from '../rows/ownerships';
 import { PREFIX_BYTES } from '../moves/portable-rows';
-import { RowsOfNamespace } from '../snapshots/rows-of-namespace';
 import type { StateReader, WriteSet } from '../store/state-reader';
 
 /** The digest of an erased id, and the commit position of its newest erased version. */
@@ -42,37 +40,6 @@ export function readMarks(
   const prefix = namespacePrefix(Table.erasureMarks, number);
   const rows = reader.scan({ ...prefixRange(prefix), gte: keyAfter(prefix, encodeUtf8(after)), limit });
   return Array.from(rows, ([key, value]) => [decodeUtf8(key, PREFIX_BYTES), Number(decodeUtf8(value))]);
-}
-
-/** Finds the rows of a namespace in a snapshot that is read from front to back. */
-export class NamespaceInSnapshot extends RowsOfNamespace {
-  /** False if the rows are being copied into the group or removed from it, and so may be inconsistent. */
-  isServed = true;
-  /** Whether the snapshot has an erasure of the namespace that still contains its filter. */
-  hasFilter = false;
-
-  constructor(private readonly name: string) {
-    super(name);
-  }
-
-  /** Learns from the few tables that {@link learn} needs, instead of all rows. Yields after each bounded step. */
-  *search(state: StateReader): Generator<void, void> {
-    let rows = 0;
-    for (const table of [Table.namespaceNames, Table.ownerships, Table.erasures, Table.drafts]) {
-      for (const [key, value] of state.scan(prefixRange(Uint8Array.of(table)))) {
-        this.learn(key, value);
-        if (++rows % STEP.limit === 0) yield;
-      }
-    }
-  }
-
-  override learn(key: Uint8Array, value: Uint8Array): void {
-    super.learn(key, value);
-    if (key[0] === Table.ownerships && decodeUtf8(key, 1) === this.name)
-      this.isServed = ['owned', 'frozen'].includes(decodeOwnership(value).state);
-    if (key[0] === Table.erasures && this.has(key))
-      this.hasFilter ||= (JSON.parse(decodeUtf8(value)) as Erasure).filter !== undefined;
-  }
 }
 
 /**

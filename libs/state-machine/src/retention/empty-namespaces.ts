@@ -3,7 +3,7 @@ import type { Applied, ForgetCommand } from '#contracts';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { dropRow } from '../moves/apply-drop-namespace';
 import { recordForgotten } from '../rows/forgotten-names';
-import { ownershipKey, readOwnership } from '../rows/ownerships';
+import { NOTHING_SKIPPED, ownershipKey, readOwnership } from '../rows/ownerships';
 import { unchanged } from '../rows/rejection';
 import { NAMESPACE_TABLES, Table } from '../store/format';
 import { namespaceNameKey, namespacePrefix, prefixRange, recordTotalsKey } from '../store/keys';
@@ -27,7 +27,12 @@ export function* forgetEmptied(state: BatchState): Steps<void> {
 }
 
 export function applyForget(state: BatchState, { ns, generation }: ForgetCommand): Applied {
-  if (readOwnership(state.rows, ns)?.generation === generation) {
+  const ownership = readOwnership(state.rows, ns);
+  if (ownership?.generation === generation) {
+    const { counters } = state;
+    const { commitSeq, expiresAtMs } = ownership.skipped ?? NOTHING_SKIPPED;
+    if (commitSeq < counters.historyFrom) counters.historyFrom = commitSeq;
+    state.leaveDue({ expiresAtMs });
     state.rows.delete(ownershipKey(ns));
     state.ownershipsChanged = true;
     const namespace = state.namespace(ns);

@@ -26,6 +26,7 @@ const READS_WITHOUT_OBJECTS: ReadonlySet<ReadRequest['kind']> = new Set([
   'lease',
   'leases',
   'erasure',
+  'removal',
   'forks',
   'indexes',
   'namespaces',

@@ -183,6 +183,13 @@ export function readErasures(reader: StateReader, number: number): readonly Eras
   return Array.from(rows, ([, row]) => decodeErasure(row));
 }
 
+export function hasErasures(reader: StateReader, ns: string): boolean {
+  const number = readNamespace(reader, ns)?.number;
+  if (number === undefined) return false;
+  const [row] = reader.scan({ limit: 1, ...prefixRange(namespacePrefix(Table.erasures, number)) });
+  return row !== undefined;
+}
+
 export function decodeErasure(row: Uint8Array): Erasure {
   return JSON.parse(decodeUtf8(row)) as Erasure;
 }

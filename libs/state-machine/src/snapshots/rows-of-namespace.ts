@@ -10,15 +10,19 @@ const NUMBERED: ReadonlySet<number | undefined> = new Set([
 ]);
 
 /**
- * Recognizes the rows of one namespace in a group's state, including those of its drafts. Keys contain numbers instead
+ * Recognizes the rows of some namespaces in a group's state, including those of their drafts. Keys contain numbers instead
  * of the name, so pass all rows to {@link learn} first. A group never reuses a number.
  */
 export class RowsOfNamespace {
-  private readonly numbers = new Set<number>();
+  protected readonly names: ReadonlySet<string>;
+  protected readonly found = new Set<string>();
+  private readonly numbers = new Map<number, string>();
 
-  constructor(private readonly ns: string) {}
+  constructor(names: string | readonly string[]) {
+    this.names = new Set([names].flat());
+  }
 
-  /** Whether one of the rows so far belonged to the namespace. */
+  /** Whether one of the rows so far belonged to one of the namespaces. */
   get isFound(): boolean {
     return this.numbers.size > 0;
   }
@@ -27,14 +31,23 @@ export class RowsOfNamespace {
     if (key[0] !== Table.namespaceNames && key[0] !== Table.drafts) return;
     const text = decodeUtf8(value);
     const ns = key[0] === Table.drafts ? (JSON.parse(text) as DraftRow).ns : text;
-    if (ns === this.ns) this.numbers.add(new ByteReader(key, 1).u32());
+    if (!this.names.has(ns)) return;
+    this.numbers.set(new ByteReader(key, 1).u32(), ns);
+    this.found.add(ns);
+  }
+
+  has(key: Uint8Array): boolean {
+    return this.ownerOf(key) !== undefined;
   }
 
   /** The ownership row doesn't count: it has no data, and decides whether the group serves the name. */
-  has(key: Uint8Array): boolean {
-    if (key[0] === Table.namespaces) return decodeUtf8(key, 1) === this.ns;
-    if (key[0] === Table.commits) return this.numbers.has(readCommitKey(key).ns);
-    if (key[0] === Table.expiryIndex) return this.numbers.has(readExpiryKey(key).ns);
-    return NUMBERED.has(key[0]) && this.numbers.has(new ByteReader(key, 1).u32());
+  ownerOf(key: Uint8Array): string | undefined {
+    if (key[0] === Table.namespaces) {
+      const ns = decodeUtf8(key, 1);
+      return this.names.has(ns) ? ns : undefined;
+    }
+    if (key[0] === Table.commits) return this.numbers.get(readCommitKey(key).ns);
+    if (key[0] === Table.expiryIndex) return this.numbers.get(readExpiryKey(key).ns);
+    return NUMBERED.has(key[0]) ? this.numbers.get(new ByteReader(key, 1).u32()) : undefined;
   }
 }

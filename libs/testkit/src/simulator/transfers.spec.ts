@@ -65,7 +65,7 @@ async function move(bytes: number): Promise<Transfer> {
     cluster,
     receiver,
     start: () => pinTo(receiver),
-    isDone: () => directory.namespaces.get(NS)!.group !== group,
+    isDone: () => directory.groupOf(NS) !== group,
   };
 }
 

@@ -55,15 +55,26 @@ export class NamespacesService {
         'max_bytes',
         `must be at most ${maxBodyBytes}, the MAX_BODY_BYTES of this node; to allow larger bodies, raise that on every node first`,
       );
+    await this.refuseDuringRemoval(checkName(ns));
     return this.responseOf(await this.engine.namespaces.set(checkName(ns), settingsOf(settings)));
   }
 
   async setSearch(ns: string, search: SearchSettingsDto): Promise<NamespaceView> {
+    await this.refuseDuringRemoval(checkName(ns));
     return this.responseOf(await this.engine.namespaces.setSearch(checkName(ns), searchSettingsOf(search)));
   }
 
   async remove(ns: string, isConfirmed: boolean): Promise<void> {
     if (!(await this.engine.namespaces.remove(checkName(ns), { isConfirmed }))) throw notConfigured();
+  }
+
+  /** The end of the removal would delete these settings, and the next tenant of that name would lack its pin. */
+  private async refuseDuringRemoval(ns: string): Promise<void> {
+    if (isPattern(ns) || !(await this.engine.removals.isInProgress(ns))) return;
+    throw new StateError(
+      'conflict',
+      'The namespace is being removed. Set its settings once the removal is done.',
+    );
   }
 
   private async responseOf(view: EngineView): Promise<NamespaceView> {

@@ -1,7 +1,6 @@
 // Any number of erasures can wait for a round. The leader reads them in pages, and keeps only the ids of one round.
-import { type PendingErasure, pendingErasures } from '#state-machine';
+import { type PendingErasure, pendingErasures, type StateReader } from '#state-machine';
 import { moved } from '../../errors';
-import type { Replica } from '../../group/replica';
 import type { Clock } from '../../ports';
 
 const QUEUE_PAGE = 256;
@@ -10,7 +9,7 @@ const ERASURES_PER_ROUND = 20_000;
 
 /** Yields the erasures of a group, one page in each turn of the event loop. Rejects once `isWanted` is false. */
 export async function* queuePages(
-  replica: Pick<Replica, 'store'>,
+  replica: { readonly store: StateReader },
   clock: Pick<Clock, 'soon'>,
   isWanted: () => boolean,
 ): AsyncGenerator<readonly PendingErasure[]> {

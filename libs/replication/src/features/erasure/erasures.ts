@@ -37,6 +37,12 @@ export interface ErasuresOptions extends ErasureStepsOptions, ClosingStepsOption
   readonly takeSnapshot: () => Promise<unknown>;
 }
 
+/** The erasures of a group that have removed their rows, and whether the nodes have begun with any of them. */
+interface Waiting {
+  readonly count: number;
+  readonly hasBegun: boolean;
+}
+
 const SNAPSHOT_PAUSE_MS = 3_000;
 /** A long queue is read less often, so that waiting erasures take about a hundredth of the leader's time. */
 const PAUSE_PER_ERASURE_MS = 2;
@@ -93,24 +99,26 @@ export class Erasures {
     if (isRoundOpen(round)) return this.confirmRound(replica, round);
     this.snapshots.delete(replica);
     if (waiting === undefined) return;
-    if (waiting > 0 && (await this.advanceSnapshots(replica, { isDue, situation }))) return;
+    const needsSnapshots = waiting.hasBegun || (isDue && waiting.count > 0);
+    if (needsSnapshots && (await this.advanceSnapshots(replica, { isDue, situation }))) return;
     if (isDue && this.steps.leads(replica) && readErasureRound(replica.store).nextSince !== undefined)
       await this.proposeRound(replica, round, expectedMembers(this.options.directory.nodes));
   }
 
-  /** Takes the closing steps. Returns the number of erasures that have waited, or `undefined` during a pause. */
-  private async advanceQueue(replica: Replica, situation: string): Promise<number | undefined> {
+  /** Takes the closing steps. Returns `undefined` during a pause. */
+  private async advanceQueue(replica: Replica, situation: string): Promise<Waiting | undefined> {
     const { clock } = this.options;
     const pause = this.pauses.get(replica);
     if (pause?.situation === situation && clock.monotonicMs() < pause.untilMs) return undefined;
     const startMs = clock.monotonicMs();
-    let waiting = 0;
+    const waiting = { count: 0, hasBegun: false };
     for await (const page of this.waitingPages(replica)) {
       const closing = page.filter((pending) => hasClosingStep(replica.store, pending));
-      waiting += page.length;
+      waiting.count += page.length;
+      waiting.hasBegun ||= page.some(({ erasure }) => erasure.snapshots !== undefined);
       await this.closing.take(replica, closing);
     }
-    this.pauses.set(replica, { situation, untilMs: startMs + waiting * PAUSE_PER_ERASURE_MS });
+    this.pauses.set(replica, { situation, untilMs: startMs + waiting.count * PAUSE_PER_ERASURE_MS });
     return waiting;
   }
 

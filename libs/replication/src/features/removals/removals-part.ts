@@ -1,24 +1,43 @@
-import { StateError } from '#contracts';
+import { type Command, type CommandOutcome, StateError } from '#contracts';
 import { BEING_REMOVED, isRefusedByRemoval, readNamespace } from '#state-machine';
+import { META_NAMESPACES } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
-import type { Stage } from '../../group/proposals';
+import { isPattern } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
+import { ReplicaJobs } from '../../group/replica-jobs';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
 import { type RemovalOperations, Removals } from './removals';
+import { UnusedRoutes } from './unused-routes';
 
 export interface RemovalsPart extends NodePart {
   readonly operations: RemovalOperations;
   readonly end: Removals['end'];
 }
 
-/** Removes whole namespaces. */
+/** Removes whole namespaces, and the routes that no namespace needs any more. */
 export function removalsPart(context: NodeContext, namespaces: NamespaceOperations): RemovalsPart {
   const removals = new Removals(context, namespaces);
+  const routes = new UnusedRoutes(context);
+  const jobs = new ReplicaJobs(context, (replica) => routes.advance(replica));
   return {
     operations: removals,
     end: (replica, ns) => removals.end(replica, ns).catch(retryLater),
-    stage: refusingStage,
+    stage: (replica) => ({
+      admit: (proposal, next) => {
+        const { command } = proposal;
+        if (command.kind !== 'ownership') return refusalByRemoval(replica, command);
+        return next(proposal).finally(() => routes.noteChange(replica, command.ns));
+      },
+    }),
+    directoryChanged: ({ changes }) => {
+      const batches = changes?.filter(({ ns }) => ns === META_NAMESPACES.namespaces);
+      const names = batches?.flatMap(({ events }) => events.map(({ id }) => id));
+      if (names === undefined || names.some(isPattern)) return routes.checkAllAgain();
+      for (const replica of context.driver.all()) for (const ns of names) routes.noteChange(replica, ns);
+    },
+    tick: () => jobs.tick(),
+    stop: () => jobs.stop(),
   };
 }
 
@@ -28,12 +47,8 @@ function retryLater(error: unknown): void {
 }
 
 /** The state machine would reject these commands too, but their data would be in the log after it was rewritten. */
-function refusingStage(replica: Replica): Stage {
-  return {
-    admit: ({ command }) => {
-      if (!('ns' in command) || !isRefusedByRemoval(command.kind)) return undefined;
-      if (readNamespace(replica.reader, command.ns)?.removalId === undefined) return undefined;
-      return Promise.resolve({ kind: 'rejected', code: 'conflict', detail: BEING_REMOVED });
-    },
-  };
+function refusalByRemoval(replica: Replica, command: Command): Promise<CommandOutcome> | undefined {
+  if (!('ns' in command) || !isRefusedByRemoval(command.kind)) return undefined;
+  if (readNamespace(replica.reader, command.ns)?.removalId === undefined) return undefined;
+  return Promise.resolve({ kind: 'rejected', code: 'conflict', detail: BEING_REMOVED });
 }

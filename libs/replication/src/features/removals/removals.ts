@@ -23,6 +23,8 @@ export interface RemovalOperations {
   start(ns: string, provenance?: Provenance): Promise<ErasureStatus>;
   /** Returns the removal in progress, else the newest receipt. */
   get(ns: string): Promise<ErasureStatus | undefined>;
+  /** Resolves with `false` if the namespace's group doesn't respond quickly. */
+  isInProgress(ns: string): Promise<boolean>;
 }
 
 /** The namespace of the meta group that has the receipts. They expire, because a name can identify a person. */
@@ -30,7 +32,7 @@ const RECEIPTS = 'admin://removals';
 const RECEIPT_SECONDS = 30 * 86_400;
 const TIMEOUT_MS = 5_000;
 const ROUTE_AGAIN_MS = 50;
-const READ = { consistency: { kind: 'linearizable' }, timeoutMs: TIMEOUT_MS } as const;
+const QUICK_TIMEOUT_MS = 1_000;
 
 /** Begins and ends removals. In between, a removal is an ordinary erasure of its group. */
 export class Removals implements RemovalOperations {
@@ -54,18 +56,21 @@ export class Removals implements RemovalOperations {
   }
 
   async get(ns: string): Promise<ErasureStatus | undefined> {
-    const { directory, driver, forwarding, writer } = this.context;
+    const { writer } = this.context;
     await writer.refreshed();
-    if (directory.commandLevel < REMOVALS_LEVEL) return undefined;
-    const request = { kind: 'removal', ns } as const;
-    const { outcome } = await this.inGroupOf(ns, (group) => {
-      const replica = driver.get(group);
-      const isLocal = replica !== undefined && !needsLeader(replica, READ);
-      return isLocal ? readFrom(replica, request, READ, this.context) : forwarding.read(group, request, READ);
-    });
-    if (outcome.kind === 'erasure') return outcome.erasure;
+    const pending = await this.inGroupOf(ns, (group) => this.readPending(group, ns, TIMEOUT_MS));
+    if (pending !== undefined) return pending;
     await writer.refreshed();
     return this.storedReceipt(ns);
+  }
+
+  async isInProgress(ns: string): Promise<boolean> {
+    try {
+      return (await this.readPending(this.context.routing.groupOf(ns), ns, QUICK_TIMEOUT_MS)) !== undefined;
+    } catch (error) {
+      if (error instanceof StateError) return false;
+      throw error;
+    }
   }
 
   /**
@@ -91,6 +96,23 @@ export class Removals implements RemovalOperations {
     }
     const command = { kind: 'removal', ns, ends: receipt.id } as const;
     await replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + TIMEOUT_MS });
+  }
+
+  private async readPending(
+    group: GroupId,
+    ns: string,
+    timeoutMs: number,
+  ): Promise<ErasureStatus | undefined> {
+    const { directory, driver, forwarding } = this.context;
+    if (directory.commandLevel < REMOVALS_LEVEL) return undefined;
+    const request = { kind: 'removal', ns } as const;
+    const options = { consistency: { kind: 'linearizable' }, timeoutMs } as const;
+    const replica = driver.get(group);
+    const isLocal = replica !== undefined && !needsLeader(replica, options);
+    const { outcome } = await (isLocal
+      ? readFrom(replica, request, options, this.context)
+      : forwarding.read(group, request, options));
+    return outcome.kind === 'erasure' ? outcome.erasure : undefined;
   }
 
   private storedReceipt(ns: string): ErasureStatus | undefined {

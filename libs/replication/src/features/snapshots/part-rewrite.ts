@@ -3,7 +3,7 @@ import {
   type Digest,
   type ErasureMark,
   type ErasureSelection,
-  NamespaceInSnapshot,
+  NamespacesInSnapshot,
   rowsOfPiece,
   SnapshotErasure,
   StatePieces,
@@ -37,10 +37,6 @@ export interface PartRewriteOptions {
   readonly pause: () => Promise<void>;
 }
 
-interface Found extends Removal {
-  readonly rows: NamespaceInSnapshot;
-}
-
 /** One part is rewritten at a time, so one temporary state is enough. */
 export const SCRATCH = META_GROUP;
 
@@ -52,14 +48,15 @@ export class UnreadablePart extends Error {}
 /** Whether a part has the files of a state, which contain rows that were deleted before the snapshot. */
 export const hasDeletedRows = ({ checkpoint }: SnapshotPart): boolean => checkpoint?.generation === 0;
 
-const losesAllRows = ({ of, rows }: Found): boolean => of === 'namespace' || !rows.isServed;
-
 /**
  * Removes data from one part: its rows become a temporary state, are changed there, and are written again. The methods
  * reject with `UnreadablePart` or `StateCorruption` if the part is corrupt.
  */
 export class PartRewrite {
-  private found: readonly Found[] = [];
+  private rows = new NamespacesInSnapshot([]);
+  private found: readonly Removal[] = [];
+  /** The namespaces that lose all their rows. */
+  private dropped: ReadonlySet<string | undefined> = new Set();
 
   constructor(
     private readonly snapshotId: string,
@@ -84,11 +81,13 @@ export class PartRewrite {
   async find(removals: readonly Removal[]): Promise<boolean> {
     const { part } = this;
     if (part.isOutvoted || part.isCorrupt) throw new UnreadablePart();
-    const all = removals.map((removal) => ({ ...removal, rows: new NamespaceInSnapshot(removal.ns) }));
-    await (part.checkpoint ? this.searchCheckpoint(all) : this.searchFile(all));
-    this.found = all.filter(
-      ({ of, rows }) => rows.isFound && (of !== 'filters' || rows.hasFilter || !rows.isServed),
+    const rows = (this.rows = new NamespacesInSnapshot(removals.map(({ ns }) => ns)));
+    await (part.checkpoint ? this.searchCheckpoint() : this.searchFile());
+    this.found = removals.filter(
+      ({ ns, of }) => rows.hasRows(ns) && (of !== 'filters' || rows.hasFilter(ns) || !rows.isServed(ns)),
     );
+    const dropped = this.found.filter(({ ns, of }) => of === 'namespace' || !rows.isServed(ns));
+    this.dropped = new Set(dropped.map(({ ns }) => ns));
     return this.found.length > 0 || hasDeletedRows(part);
   }
 
@@ -109,18 +108,18 @@ export class PartRewrite {
     return (this.part.revision ?? 0) + 1;
   }
 
-  private async searchCheckpoint(all: readonly Found[]): Promise<void> {
+  private async searchCheckpoint(): Promise<void> {
     const opened = await this.options.archive.checkpoints.open(this.snapshotId, this.part);
     try {
-      for (const { rows } of all) await this.paced(rows.search(opened.state));
+      await this.paced(this.rows.search(opened.state));
     } finally {
       await opened.close();
     }
   }
 
-  private searchFile(all: readonly Found[]): Promise<void> {
+  private searchFile(): Promise<void> {
     return this.readFile((piece) => {
-      for (const { rows } of all) for (const [key, value] of piece) rows.learn(key, value);
+      for (const [key, value] of piece) this.rows.learn(key, value);
     });
   }
 
@@ -152,14 +151,14 @@ export class PartRewrite {
   }
 
   private keeps(key: Uint8Array): boolean {
-    return isSnapshotRow(key) && !this.found.some((found) => losesAllRows(found) && found.rows.has(key));
+    return isSnapshotRow(key) && (this.dropped.size === 0 || !this.dropped.has(this.rows.ownerOf(key)));
   }
 
   /** Resolves with whether the part changes, here or by {@link keeps}. */
   private async eraseIn(store: StateStore): Promise<boolean> {
     const edited = new EditedRows(store, this.options.digest);
-    for (const found of this.found) if (!losesAllRows(found)) await this.erase(edited, found);
-    return edited.hasChanged || this.found.some(losesAllRows);
+    for (const found of this.found) if (!this.dropped.has(found.ns)) await this.erase(edited, found);
+    return edited.hasChanged || this.dropped.size > 0;
   }
 
   private async erase(edited: EditedRows, { ns, of: source }: Removal): Promise<void> {

@@ -1,0 +1,39 @@
+import type { CommandOutcome } from '#contracts';
+import { NO_SETTINGS } from '#replication';
+import { QuietCluster } from './quiet-cluster';
+
+const NS = 'agent://leaves';
+const ELSEWHERE = { ...NO_SETTINGS, replicas: 2 };
+const SEED = Number(process.env['REMOVALS_SEED'] ?? 1);
+
+/** Goal: a removal completes, and frees its name. Method: a namespace that has moved, and nodes that crash in turn. */
+test(`a removal survives crashes, and its name continues above all positions (seed ${SEED})`, async () => {
+  const cluster = new QuietCluster(SEED, undefined, undefined, { traits: [] });
+  const pass = (ms: number) =>
+    cluster.response(new Promise<void>((resolve) => cluster.run.scheduler.after(ms, 'test', resolve)));
+  const node = () => cluster.up[0]!.node!;
+  const write = () => cluster.response(cluster.write(cluster.up[0]!, 'a', 1, NS) as Promise<CommandOutcome>);
+  await cluster.until('leader', () => cluster.leader !== undefined);
+  await pass(1_000);
+  await write();
+  await cluster.response(node().engine.namespaces.set(NS, ELSEWHERE));
+  for (let count = 0; count < 5; count++) await write();
+
+  const { id } = await cluster.response(node().engine.removals.start(NS, { by: 'operator' }));
+  expect(await write()).toMatchObject({ kind: 'rejected', code: 'conflict' });
+  for (const host of cluster.up) {
+    host.crash(false);
+    host.boot();
+    await pass(1_500);
+  }
+  const isForgotten = () => cluster.up.every((host) => host.node?.directory.namespaces.has(NS) === false);
+  await cluster.until('deletion of the document', isForgotten);
+  const receipt = await cluster.response(node().engine.removals.get(NS));
+  expect(receipt).toMatchObject({ id, state: 'done', objects: 1, provenance: { by: 'operator' } });
+  expect(receipt?.nodes).toHaveLength(cluster.up.length);
+
+  const reused = await write();
+  expect(reused.kind === 'done' && reused.commitSeq).toBeGreaterThan(id);
+  const { movingTo } = await cluster.response(node().engine.namespaces.set(NS, ELSEWHERE));
+  expect([movingTo, (await write()).kind]).toEqual([undefined, 'done']);
+}, 120_000);
