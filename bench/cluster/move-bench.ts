@@ -37,8 +37,8 @@ export async function moveBench({ rounds, objects, print }: MoveBenchOptions): P
     await storeObjects(port, objects, put);
     print(`${objects} objects of 300 bytes, three nodes, ${WRITERS} writers`);
     for (let round = 1; round <= rounds; round++) {
-      // The retention is part of the placement, so a new value moves the namespace to another group.
-      const settings = { history_retention_seconds: 86_400 + round };
+      // Another number of replicas is another group, although three nodes can only hold three.
+      const settings = { replicas: 4 + (round % 6) };
       const writers = new Writers(port);
       await writers.begin();
       const quietMs = await writers.longestWhile(() => delay(3_000));

@@ -63,7 +63,7 @@ testWithMount(
 
     const shortage = { node_id: expect.any(String) as string, missing_bytes: expect.any(Number) as number };
     expect(await send('POST', `/v1/${NS}/fork`, { to: 'copy' })).toMatchObject({ status: 507, ...shortage });
-    const changed = send('PUT', `/admin/namespaces/${NS}`, { history_retention_seconds: 3_600 });
+    const changed = send('PUT', `/admin/namespaces/${NS}`, { replicas: 2 });
     const status = (): Promise<Record<string, unknown>> => send('GET', `/admin/namespaces/${NS}`);
     await until('a wait', async () => (await status()).waiting_for_disk !== undefined);
     expect(await status()).toMatchObject({

@@ -9,11 +9,11 @@ const EU = 'eu-west-1';
 const US = 'us-west-2';
 const WRITES = 20;
 
-/** Each namespace gets its own group, because they have different retentions or fewer replicas. */
+/** Each namespace gets its own group, because their placements differ. No node is left for a read replica. */
 const PINNED = {
-  'agent://one': { replicas: 3, history_retention_seconds: 3_601 },
-  'agent://two': { replicas: 3, history_retention_seconds: 3_602 },
-  'agent://three': { replicas: 3, history_retention_seconds: 3_603 },
+  'agent://one': { replicas: 3 },
+  'agent://two': { replicas: 3, read_replicas: { [EU]: 1 } },
+  'agent://three': { replicas: 3, read_replicas: { [EU]: 2 } },
   'agent://pair': { replicas: 2 },
 } as const;
 

@@ -199,10 +199,7 @@ export class RestoreModel {
 
   private async pinUnused(): Promise<void> {
     const ns = `unused-${++this.counter}`;
-    const settings = this.pick([
-      { regions: [this.cluster.regionOf(this.first)] },
-      { history_retention_seconds: 3_600 },
-    ]);
+    const settings = this.pick([{ regions: [this.cluster.regionOf(this.first)] }, { replicas: 5 }]);
     this.note(`configure ${ns}: ${JSON.stringify(settings)}`);
     await place(this.first, ns, settings);
   }

@@ -28,6 +28,10 @@ export function writeHistoryCommand(writer: ByteWriter, command: HistoryCommand)
   writer.varint(command.kind === 'trim' ? command.retentionBytes : command.id);
   writer.varint(command.limit);
   writer.varint(command.limitBytes);
+  if (command.kind === 'trim' && command.cutoff) {
+    writer.varint(command.cutoff.beforeMs);
+    writer.varint(command.cutoff.throughSeq);
+  }
   if (command.kind === 'erasureStep' && command.report) writer.string(JSON.stringify(command.report));
 }
 
@@ -35,7 +39,13 @@ export function writeHistoryCommand(writer: ByteWriter, command: HistoryCommand)
 export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCommand {
   switch (kind) {
     case CommandKind.trim:
-      return { kind: 'trim', ns: reader.string(), retentionBytes: reader.varint(), ...readLimits(reader) };
+      return {
+        kind: 'trim',
+        ns: reader.string(),
+        retentionBytes: reader.varint(),
+        ...readLimits(reader),
+        ...readCutoff(reader),
+      };
     case CommandKind.erasure:
       return { kind: 'erasure', ns: reader.string(), filter: parseFilter(reader.string()) };
     case CommandKind.erasureOfKeys:
@@ -73,6 +83,10 @@ export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCom
 
 function readLimits(reader: ByteReader): Pick<TrimCommand, 'limit' | 'limitBytes'> {
   return { limit: reader.varint(), limitBytes: reader.varint() };
+}
+
+function readCutoff(reader: ByteReader): Pick<TrimCommand, 'cutoff'> {
+  return reader.remaining === 0 ? {} : { cutoff: { beforeMs: reader.varint(), throughSeq: reader.varint() } };
 }
 
 function readReport(reader: ByteReader): Pick<ErasureStepCommand, 'report'> {

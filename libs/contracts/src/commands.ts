@@ -302,6 +302,12 @@ export interface CompactCommand extends MaintenanceScope {
   readonly limit: number;
 }
 
+/** Selects the commits that are older than a time, and those up to a position. */
+export interface HistoryCutoff {
+  readonly beforeMs: number;
+  readonly throughSeq: number;
+}
+
 /**
  * Removes the oldest history of one namespace while it exceeds `retentionBytes`: about `limit` changes or `limitBytes`.
  * Starts to count the bytes if no write has done so.
@@ -310,6 +316,8 @@ export interface TrimCommand {
   readonly kind: 'trim';
   readonly ns: string;
   readonly retentionBytes: number;
+  /** Also removes these commits, whatever the size of the history. */
+  readonly cutoff?: HistoryCutoff;
   readonly limit: number;
   readonly limitBytes: number;
 }

@@ -42,7 +42,14 @@ export {
   type PortablePage,
 } from './moves/portable-rows';
 export { TouchedRows, exportPlaces, readBack } from './moves/touched-rows';
-export { readOwnerships, type Ownership } from './rows/ownerships';
+export {
+  ownershipWrites,
+  readOwnerships,
+  writtenOwnerships,
+  type Ownership,
+  type OwnershipChanges,
+} from './rows/ownerships';
+export { isCutOff, nextTrimmed, type TimedPosition } from './retention/next-trimmed';
 export { nextExpiryMs } from './retention/next-expiry';
 export { type ObjectDump, openDump } from './snapshots/open-dump';
 export {

@@ -41,6 +41,7 @@ export class Directory {
   private readonly indexedNames = new Set<string>();
   private readonly homeRegions = new Map<string, string>();
   private readonly leasedNames = new Set<string>();
+  private readonly retainedNames = new Set<string>();
   private readonly documentsByGroup = new Map<GroupId, number>();
   private readonly forksByOrigin = new Map<string, number>();
   private readonly marks = new Map<string, CommitSeq>();
@@ -177,6 +178,11 @@ export class Directory {
     return this.leasedNames;
   }
 
+  /** The namespaces with their own retention in seconds or commits. */
+  get retained(): ReadonlySet<string> {
+    return this.retainedNames;
+  }
+
   /** Returns the voters of a group, a shard of this node first. Until it has a document, these are the initial members. */
   holdersOf(group: GroupId, founders: readonly FoundingMember[]): readonly MemberId[] {
     return this.holdersByGroup.get(group) ?? founders.map(({ member }) => member);
@@ -257,7 +263,8 @@ export class Directory {
     const { movingTo, erasing, scrubbing } = document;
     if (movingTo !== undefined || erasing.length + scrubbing.length > 0) this.unsettledNames.add(document.ns);
     if (document.settings.indexes.length > 0) this.indexedNames.add(document.ns);
-    const { homeRegion, reads } = document.settings;
+    const { homeRegion, reads, retention } = document.settings;
+    if ((retention.seconds ?? retention.commits) !== undefined) this.retainedNames.add(document.ns);
     if (reads === 'lease') this.leasedNames.add(document.ns);
     if (homeRegion !== undefined) this.homeRegions.set(document.ns, homeRegion);
   }
@@ -270,6 +277,7 @@ export class Directory {
     this.indexedNames.delete(ns);
     this.leasedNames.delete(ns);
     this.homeRegions.delete(ns);
+    this.retainedNames.delete(ns);
     this.changes += 1;
   }
 

@@ -3,9 +3,6 @@ import { PrefixMap } from '../group/prefix-map';
 import type { NamespaceSettings, PatternDocument } from './documents';
 import { effectiveSettings } from './effective-settings';
 
-/** Patterns have settings and home groups. Older releases would ignore their pins. */
-export const PATTERNS_LEVEL = 10;
-
 export type StoredPattern = PatternDocument & { readonly version: CommitSeq };
 
 /** The part of the directory that has the documents of patterns. */

@@ -35,6 +35,7 @@ import {
   FORKS_LEVEL,
   HISTORY_LEVEL,
   LIVE_MOVES_LEVEL,
+  OWN_RETENTION_LEVEL,
   PROVENANCE_LEVEL,
   REMOVALS_LEVEL,
   REWINDS_LEVEL,
@@ -134,7 +135,12 @@ const COMMAND_RULES: CommandRules = {
   remove: { level: BULK_LEVEL, grows: false, needs: 'ownership', sender: 'client' },
   erasure: { level: levelOfErasure, grows: false, needs: 'ownership', sender: 'client' },
   claim: { level: CLAIM_LEVEL, grows: true, needs: 'ownership', sender: 'leader' },
-  trim: { level: HISTORY_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
+  trim: {
+    level: ({ cutoff }) => (cutoff ? OWN_RETENTION_LEVEL : HISTORY_LEVEL),
+    grows: false,
+    needs: 'ownership',
+    sender: 'leader',
+  },
   erasureStep: { level: HISTORY_LEVEL, grows: false, needs: 'ownership', sender: 'leader' },
   erasureRound: {
     level: ({ round }) => (round === EARLY_ROUND ? EARLY_ROUNDS_LEVEL : HISTORY_LEVEL),

@@ -53,6 +53,10 @@ export const RULES_LEVEL = 10;
 /** Empty groups end. Older nodes would ignore their mark, and don't report their snapshots. */
 export const EMPTY_GROUPS_LEVEL = 10;
 export const REWINDS_LEVEL = 10;
+/** Patterns have settings and home groups. Older releases would ignore their pins. */
+export const PATTERNS_LEVEL = 10;
+/** Namespaces with different retentions share a group. Older leaders would compact all by that of the group. */
+export const OWN_RETENTION_LEVEL = 10;
 /** A failed fork discards its draft. */
 export const DISCARD_LEVEL = 10;
 /** Claims of runs have listeners, and a waiting run can keep its lease. */

@@ -19,6 +19,7 @@ import { isNeededForRewind, rewindInProgress } from '../rewinds/lock';
 import { inPages } from '../store/pages';
 import type { Steps } from '../store/steps';
 import { UnservedRows } from '../moves/unserved-rows';
+import { isCutOff, untrimmedRange } from './next-trimmed';
 
 /**
  * Removes commits, oldest first, while they are older than the retention time or beyond the retained number of
@@ -67,7 +68,7 @@ export function* applyCompact(state: BatchState, retention: CompactCommand, tsMs
   return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
 }
 
-/** Removes the oldest commits of one namespace, by the same rules, while its history exceeds its bytes. */
+/** Removes the oldest commits of one namespace, by the same rules, while its history exceeds its bytes or the cutoff. */
 export function* applyTrim(state: BatchState, command: TrimCommand): Steps<Applied> {
   const { counters, rows } = state;
   const ns = state.namespace(command.ns);
@@ -84,19 +85,16 @@ export function* applyTrim(state: BatchState, command: TrimCommand): Steps<Appli
 function* trim(
   state: BatchState,
   ns: OpenNamespace,
-  { retentionBytes, limit, limitBytes }: TrimCommand,
+  { retentionBytes, cutoff, limit, limitBytes }: TrimCommand,
 ): Steps<void> {
   const commits = new Map<number, CommitRow>();
   let excess = (ns.historyBytes ??= 0) - retentionBytes;
   const read = { changes: 0, bytes: 0, through: 0 as CommitSeq };
-  const range = {
-    gte: changeKey(ns.number, (ns.trimmedThrough ?? 0) + 1, 0),
-    lt: changeKey(ns.number, ns.commitSeq + 1, 0),
-  };
-  for (const [key, value] of state.rows.scan(range)) {
+  for (const [key, value] of state.rows.scan(untrimmedRange(ns))) {
     const { seq } = readPosition(key);
     if (seq !== read.through) {
-      if (excess <= 0 || read.changes >= limit || read.bytes >= limitBytes) break;
+      const isDue = excess > 0 || (cutoff && isCutOff({ seq, tsMs: new ChangeRow(value).tsMs }, cutoff));
+      if (!isDue || read.changes >= limit || read.bytes >= limitBytes) break;
       if (isNeededForRepair(state, ns.number, seq)) break;
       read.through = seq as CommitSeq;
       const row = state.rows.get(commitKey(seq, ns.number));

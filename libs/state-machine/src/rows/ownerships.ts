@@ -2,7 +2,7 @@ import { ByteReader, ByteWriter, decodeUtf8 } from '#codec';
 import { OWNERSHIP_STATES, type CommitSeq, type OwnershipState } from '#contracts';
 import { Table } from '../store/format';
 import { prefixRange } from '../store/keys';
-import type { StateReader } from '../store/state-reader';
+import type { StateReader, WriteSet } from '../store/state-reader';
 
 /** The state of a placed namespace in a group. Other namespaces have no such row. */
 export interface Ownership {
@@ -55,6 +55,26 @@ export function readOwnerships(reader: StateReader): ReadonlyMap<string, Ownersh
     found.set(decodeUtf8(key, 1), decodeOwnership(value));
   }
   return found;
+}
+
+/** Changed rows by name; `undefined` stands for a deletion. */
+export type OwnershipChanges = ReadonlyMap<string, Ownership | undefined>;
+
+export function writtenOwnerships({ puts, deletes }: WriteSet): OwnershipChanges {
+  const changes = new Map<string, Ownership | undefined>();
+  for (const key of deletes) if (key[0] === Table.ownerships) changes.set(decodeUtf8(key, 1), undefined);
+  for (const [key, value] of puts)
+    if (key[0] === Table.ownerships) changes.set(decodeUtf8(key, 1), decodeOwnership(value));
+  return changes;
+}
+
+/** For a restore, which changes a state without a log. */
+export function ownershipWrites(changes: OwnershipChanges): WriteSet {
+  const rows = [...changes];
+  return {
+    puts: rows.flatMap(([ns, row]) => (row ? [[ownershipKey(ns), encodeOwnership(row)] as const] : [])),
+    deletes: rows.flatMap(([ns, row]) => (row ? [] : [ownershipKey(ns)])),
+  };
 }
 
 export function decodeOwnership(row: Uint8Array): Ownership {

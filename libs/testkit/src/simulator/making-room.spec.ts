@@ -73,7 +73,7 @@ test('disks that fill during a move lose its partial copy, and the move complete
   const node = () => cluster.up.find((host) => host.node !== undefined)?.node;
   const document = () => node()?.directory.namespaces.get(NS);
   const usedBefore = cluster.up.map(({ stores }) => stores.usedBytes);
-  const settings = { ...NO_SETTINGS, retention: { seconds: 3_600, commits: undefined } };
+  const settings = { ...NO_SETTINGS, regions: ['local'] };
   node()!
     .engine.namespaces.set(NS, settings)
     .catch(() => undefined);
@@ -87,6 +87,7 @@ test('disks that fill during a move lose its partial copy, and the move complete
     () => document()?.movingTo !== first && document()?.erasing.length === 0,
   );
   await cluster.until('wait', () => cluster.up.some((host) => waitsOf(host).includes('move')));
+  await cluster.until('a leader', () => cluster.leader !== undefined);
   await cluster.response(cluster.write(cluster.leader!, 'other', 1, 'agent://other'));
   for (const host of cluster.up) leaveFree(host, 20 * OBJECTS * OBJECT_BYTES);
   await cluster.until('arrival', () => (document()?.group ?? DEFAULT_GROUP) !== DEFAULT_GROUP);

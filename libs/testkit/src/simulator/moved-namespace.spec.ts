@@ -9,7 +9,7 @@ const SEGMENT_BYTES = 65_536;
 const MOVED = 'agent://moved';
 const OTHER = 'agent://other';
 /** Settings that place a namespace in a second group on the same node. */
-const ELSEWHERE = { ...NO_SETTINGS, retention: { seconds: 3_600, commits: undefined } };
+const ELSEWHERE = { ...NO_SETTINGS, replicas: 2 };
 
 async function put(
   { node }: NodeRun,
@@ -156,7 +156,7 @@ test('a move can be cancelled at any point, even during a crash', async () => {
     const { group, settings } = directory.namespaces.get(MOVED) ?? {};
     expect({ at, isBack: group === DEFAULT_GROUP }).toEqual({
       at,
-      isBack: settings?.retention.seconds === undefined,
+      isBack: settings?.replicas === undefined,
     });
     if (outcome === 'cancelled') expect({ at, group }).toEqual({ at, group: DEFAULT_GROUP });
     await host.crash(false);

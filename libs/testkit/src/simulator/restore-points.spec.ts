@@ -17,7 +17,7 @@ import { LoneNode, SNAPSHOT_FOLDER, type NodeRun } from './lone-node';
 const SEED = 31;
 const [NS, OTHER] = ['agent://people', 'agent://bank'];
 const [SECRET, KEPT] = ['~secret~', '~kept~'];
-const RETENTION = { retention: { seconds: 3_600, commits: undefined } };
+const ELSEWHERE = { replicas: 2 };
 const WAIT = { timeoutMs: 60_000 };
 
 jest.setTimeout(120_000);
@@ -113,13 +113,13 @@ async function begin(hasCheckpoints: boolean): Promise<void> {
 test.each<[string, () => Promise<unknown>]>([
   ['a pin of a name that was never written', () => configure('new', { regions: ['local'] })],
   ['a pin that excludes no node', () => configure(NS, { regions: ['local'] })],
-  ['a retention', () => configure(NS, RETENTION)],
-  ['the removal of settings', () => configure(NS, RETENTION).then(() => configure(NS, {}))],
+  ['a move without a pin', () => configure(NS, ELSEWHERE)],
+  ['the removal of settings', () => configure(NS, ELSEWHERE).then(() => configure(NS, {}))],
   ['an erasure that matches nothing', async () => receiptOf(await start({ prefix: 'nobody' }))],
   [
     'an erasure that matches nothing after a move',
     async () => {
-      await configure(NS, RETENTION);
+      await configure(NS, ELSEWHERE);
       await receiptOf(await start({ prefix: 'nobody' }));
     },
   ],
@@ -202,7 +202,7 @@ describe.each(['rows', 'checkpoints'])('an erasure in %s', (form) => {
     const isOnDisk = (): boolean =>
       host.disk.files().some((path) => Buffer.from(host.disk.contents(path)).includes('REFUSED'));
     await expect(write({ kind: 'write', ns: NS, operations: [operation] })).rejects.toThrow('does not exist');
-    if (moves) await configure(NS, RETENTION);
+    if (moves) await configure(NS, ELSEWHERE);
     await receiptOf(await start({ prefix: 'nobody' }));
     expect(isOnDisk()).toBe(true);
     await receiptOf(await start(matching));
@@ -210,7 +210,7 @@ describe.each(['rows', 'checkpoints'])('an erasure in %s', (form) => {
   });
 
   test('reaches the parts of an earlier group', async () => {
-    await configure(NS, RETENTION);
+    await configure(NS, ELSEWHERE);
     const { givenUp } = await receiptOf(await start(filter));
     await expectErased();
     expect(givenUp).toMatchObject([1, 2].map((group) => ({ kind: 'roll_forward', group })));

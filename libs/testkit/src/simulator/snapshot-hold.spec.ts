@@ -296,7 +296,7 @@ test('the whole log of a group is kept for a snapshot that is older than the gro
   const host = new LoneNode(SEED, SEGMENT_BYTES);
   const run = await booted(host);
   await host.drive(take(run));
-  const elsewhere = { ...NO_SETTINGS, retention: { seconds: 3_600, commits: undefined } };
+  const elsewhere = { ...NO_SETTINGS, replicas: 2 };
   const { group } = (await host.drive(run.node.engine.namespaces.set(NS, elsewhere)))!;
   await host.drive(put(run, 120));
   await rounds(host);

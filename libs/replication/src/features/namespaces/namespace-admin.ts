@@ -23,13 +23,12 @@ import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times
 import { cannotBegin, isGivenUp, isServing, wasEnded } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement, isPlacedBy, placementOf } from '../../cluster/namespace-placement';
-import { PATTERNS_LEVEL } from '../../cluster/patterns';
 import type { Routing } from '../../cluster/routing';
 import { noLeader, upgradePending } from '../../errors';
 import { DEFAULT_GROUP, hashOf } from '../../group/default-group';
 import { isPattern, patternOf, prefixOf } from '../../group/prefix-map';
 import type { Clock, Network } from '../../ports';
-import { REGIONS_LEVEL, SCALING_LEVEL } from '../../protocol/levels';
+import { PATTERNS_LEVEL, REGIONS_LEVEL, SCALING_LEVEL } from '../../protocol/levels';
 import type { NamespaceMover } from '../moves/namespace-mover';
 import type { NamespaceOperations, NamespaceView } from './namespace-operations';
 import { namespaceView, patternView } from './namespace-views';

@@ -1,10 +1,11 @@
-import type { Command, GroupId } from '#contracts';
+import type { Command } from '#contracts';
 import { nextExpiryMs, oldestCommit } from '#state-machine';
 import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs, type ReplicaJobsOptions } from '../../group/replica-jobs';
 import type { Clock } from '../../ports';
 import type { HistoryTrimming } from './history-trimming';
+import type { RetentionLimit } from './retention-limits';
 
 export interface RetentionOptions extends ReplicaJobsOptions {
   readonly trimming: Pick<HistoryTrimming, 'check' | 'due'>;
@@ -12,11 +13,8 @@ export interface RetentionOptions extends ReplicaJobsOptions {
   readonly time: Pick<NodeTime, 'nowMs'>;
   /** Time between two ticks. */
   readonly intervalMs: number;
-  /** Returns the retention of a group's history. */
-  readonly retentionOf: (group: GroupId) => {
-    readonly retentionMs: number;
-    readonly retentionCommits: number;
-  };
+  /** Returns the retention of a group's history; `undefined` while it is uncertain. */
+  readonly retentionOf: (replica: Replica) => RetentionLimit | undefined;
 }
 
 /** Maximum number of objects or history rows that one command removes, so that applying it never blocks for long. */
@@ -71,9 +69,10 @@ export class Retention {
     const isUnrecorded = nowMs - Math.max(replica.appliedTimeMs, this.options.time.nowMs()) > UNRECORDED_MS;
     if (expiryMs !== undefined && (expiryMs <= nowMs || isUnrecorded))
       return { kind: 'expire', limit: ROWS_PER_COMMAND };
-    const { retentionMs, retentionCommits } = this.options.retentionOf(replica.group);
+    const limit = this.options.retentionOf(replica);
     const oldest = oldestCommit(replica.store);
-    if (oldest === undefined) return undefined;
+    if (limit === undefined || oldest === undefined) return undefined;
+    const { retentionMs, retentionCommits } = limit;
     const tooOld = oldest.tsMs < nowMs - retentionMs;
     const tooMany = oldest.commitSeq <= replica.commitSeq - retentionCommits;
     return tooOld || tooMany

@@ -1,9 +1,9 @@
 import type { SeededStream } from '../random';
 import type { Copy, CopyContext } from './copy';
-import { erasure, fork, indexBuild, merge, moveByPin, moveByRetention, snapshot } from './data-copies';
+import { erasure, fork, indexBuild, merge, moveByPin, moveByPlacement, snapshot } from './data-copies';
 import { catchUp, moreShards, replacement } from './replica-copies';
 
-const DATA_COPIES = { moveByPin, moveByRetention, fork, merge, erasure, snapshot, indexBuild };
+const DATA_COPIES = { moveByPin, moveByPlacement, fork, merge, erasure, snapshot, indexBuild };
 /** Each of these takes nodes down, so a run has at most one. */
 const REPLICA_COPIES = { catchUp, replacement, moreShards };
 
@@ -25,7 +25,7 @@ const kindsOf = (copies: object): readonly CopyKind[] => Object.keys(copies) as 
 
 const LONE_PLANS: readonly CopyPlan[] = [
   ...kindsOf(COPIES).map((kind) => ({ kinds: [kind], isInterrupted: false })),
-  { kinds: ['moveByRetention'], isInterrupted: true },
+  { kinds: ['moveByPlacement'], isInterrupted: true },
   { kinds: ['indexBuild'], isInterrupted: true },
 ];
 

@@ -14,8 +14,10 @@ export function moveByPin(context: CopyContext): Copy {
   return changeOfSettings(context, { ...NO_SETTINGS, regions: [region] });
 }
 
-export function moveByRetention(context: CopyContext): Copy {
-  return changeOfSettings(context, { ...NO_SETTINGS, retention: { seconds: 3_600, commits: undefined } });
+/** Moves to a group with as many members as the old one. */
+export function moveByPlacement(context: CopyContext): Copy {
+  const readReplicas = Object.fromEntries(context.cluster.up.map(({ region }) => [region, 0]));
+  return changeOfSettings(context, { ...NO_SETTINGS, readReplicas });
 }
 
 export function indexBuild(context: CopyContext): Copy {
