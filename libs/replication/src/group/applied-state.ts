@@ -17,9 +17,10 @@ import {
   STEP_BYTES,
   readApplied,
   readOwnerships,
+  writtenOwnerships,
   type Digest,
   type StateReader,
-  type Ownership,
+  type OwnershipChanges,
   withLabelRows,
   type WriteSet,
 } from '#state-machine';
@@ -33,7 +34,7 @@ export interface AppliedStateOptions {
   readonly rowCacheBytes: number;
   readonly stepBytes?: number | undefined;
   /** Called with the group's namespaces and their states whenever one of them changes. */
-  readonly onOwnerships: (ownerships: ReadonlyMap<string, Ownership>) => void;
+  readonly onOwnerships: (ownerships: OwnershipChanges, scope: 'all' | 'changed') => void;
   /** Applies a configuration change to the Raft core and returns the resulting configuration. */
   readonly applyConfChange: (data: Uint8Array, index: LogIndex) => ConfState;
   /** Whether the operator has configured every node to skip this entry: it is then applied as a no-op. */
@@ -199,7 +200,7 @@ export class AppliedState {
     this.position = position;
     for (const follower of this.followers) follower.lost();
     this.followers.clear();
-    this.options.onOwnerships(readOwnerships(next));
+    this.options.onOwnerships(readOwnerships(next), 'all');
     return before;
   }
 
@@ -288,7 +289,7 @@ export class AppliedState {
     this.position = end;
     this.cache.wrote(writes);
     for (const follower of this.followers) follower.wrote(writes);
-    if (ownershipsChanged) this.options.onOwnerships(readOwnerships(this.current));
+    if (ownershipsChanged) this.options.onOwnerships(writtenOwnerships(writes), 'changed');
     return true;
   }
 

@@ -1,8 +1,8 @@
 import { type GroupId, META_GROUP, type OwnershipState } from '#contracts';
-import { type Ownership, readNamespace, type StateReader } from '#state-machine';
+import { type Ownership, type OwnershipChanges, readNamespace, type StateReader } from '#state-machine';
 import { homeOf } from './default-group';
-import { type HomeRule, homeRulesOf, isHomeBy } from './home-rules';
-import type { PrefixMap } from './prefix-map';
+import { type HomeRule, homeRulesOf, isHomeBy, isHomeRuleRow } from './home-rules';
+import { PrefixMap } from './prefix-map';
 
 /**
  * The namespaces that a replica's group serves, according to the applied entries.
@@ -10,16 +10,16 @@ import type { PrefixMap } from './prefix-map';
  * A namespace without an entry here is served by its home group only: see {@link HomeRule}.
  */
 export class NamespaceOwnership {
-  private unserved: Set<string>;
-  private homeRules: PrefixMap<HomeRule>;
+  private readonly applied = new Map<string, Ownership>();
+  private readonly unserved = new Set<string>();
+  private homeRules = new PrefixMap<HomeRule>();
 
   constructor(
     private readonly group: GroupId,
-    private applied: ReadonlyMap<string, Ownership>,
+    applied: ReadonlyMap<string, Ownership>,
     private readonly homeGroups = 1,
   ) {
-    this.homeRules = homeRulesOf(applied);
-    this.unserved = unservedOf(applied);
+    this.update(applied);
   }
 
   /** Returns the recorded state of a namespace in the group. */
@@ -50,10 +50,28 @@ export class NamespaceOwnership {
   }
 
   /** Replaces the states by those that the replica has applied. */
-  replace(applied: ReadonlyMap<string, Ownership>): void {
-    this.applied = applied;
-    this.homeRules = homeRulesOf(applied);
-    this.unserved = unservedOf(applied);
+  replace(applied: OwnershipChanges): void {
+    this.applied.clear();
+    this.unserved.clear();
+    this.homeRules = new PrefixMap();
+    this.update(applied);
+  }
+
+  update(changes: OwnershipChanges): void {
+    for (const [ns, ownership] of changes) {
+      if (ownership === undefined) this.applied.delete(ns);
+      else this.applied.set(ns, ownership);
+      if (ownership === undefined || ownership.state === 'owned') this.unserved.delete(ns);
+      else this.unserved.add(ns);
+    }
+    if ([...changes.keys()].some(isHomeRuleRow)) this.homeRules = homeRulesOf(this.applied);
+  }
+
+  /** Returns the namespaces that the group serves by a recorded state. */
+  ownedNames(): readonly string[] {
+    return [...this.applied].flatMap(([ns, { state }]) =>
+      state === 'owned' && !isHomeRuleRow(ns) ? [ns] : [],
+    );
   }
 
   stateOf(ns: string): OwnershipState {
@@ -74,8 +92,4 @@ export class NamespaceOwnership {
     const isRecorded = this.applied.has(ns) || this.homeRules.longest(ns) !== undefined;
     return isRecorded && this.stateOf(ns) === 'released';
   }
-}
-
-function unservedOf(ownerships: ReadonlyMap<string, Ownership>): Set<string> {
-  return new Set([...ownerships].filter(([, { state }]) => state !== 'owned').map(([ns]) => ns));
 }

@@ -131,8 +131,9 @@ export class Replica {
     this.state = new AppliedState(options.store, {
       group: options.group,
       isSkipped: (entry) => options.isSkipped(options.group, entry),
-      onOwnerships: (ownerships) => {
-        this.ownership.replace(ownerships);
+      onOwnerships: (ownerships, scope) => {
+        if (scope === 'all') this.ownership.replace(ownerships);
+        else this.ownership.update(ownerships);
         options.onOwnership(this);
       },
       digest: options.digest,
