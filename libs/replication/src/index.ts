@@ -10,6 +10,7 @@ export type { AccessDocuments } from './features/access/access-operations';
 export type { NamespaceOperations, NamespaceView } from './features/namespaces/namespace-operations';
 export { type FoundingMember, type IdentityStore, knownMembers, type NodeIdentity } from './cluster/identity';
 export { NO_PEERS } from './node/no-peers';
+export { alignHomes } from './restore/align-homes';
 export { isPattern, prefixOf } from './group/prefix-map';
 export { DEFAULT_GROUP, homeGroupIds, homeOf } from './group/default-group';
 export { hasOtherNodes, isSurplus, nodeOf, shardFor, shardName, shardOf } from './cluster/shards';

@@ -59,7 +59,8 @@ export async function buildRestored(
   options: { readonly nowMs: number; readonly onProgress: OnProgress },
 ): Promise<Restored> {
   const { RocksStateStores, IdentityFile } = await import('#storage');
-  const { beginAlone, beginLost, homeGroupsIn, lostGroups, takeOverMeta } = await import('#replication');
+  const { alignHomes, beginAlone, beginLost, homeGroupsIn, lostGroups, takeOverMeta } =
+    await import('#replication');
   const { record } = plan;
   const memory = { ...STATE_MEMORY, shares: Math.max(1, record.parts.length - 1) };
   const stores = new RocksStateStores({ folder: path.join(building, 'groups'), memory });
@@ -93,6 +94,8 @@ export async function buildRestored(
       beginLost(store, group, { meta, digest: sha256, timeMs });
     }
     const member = takeOverMeta(meta, { ...self, member: known }, { digest: sha256, timeMs });
+    const homeGroups = homeGroupsIn(meta) ?? Math.max(1, ...opened.keys());
+    alignHomes(opened, homeGroups);
     const groups: RestoredGroup[] = [];
     for (const [group, store] of opened) {
       groups.push(beginAlone(store, group, { member, lastSeq }));
@@ -107,7 +110,7 @@ export async function buildRestored(
       founders: [{ ...self, member }],
       founder: true,
       begun: true,
-      homeGroups: homeGroupsIn(meta) ?? Math.max(1, ...opened.keys()),
+      homeGroups,
     };
     await identities.save(identity);
     return { identity, groups, rolled, lost, missing: record.missing ?? [] };

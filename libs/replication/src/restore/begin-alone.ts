@@ -92,7 +92,8 @@ export function lostGroups(
     namespaces: [...directory.namespaces.values()]
       .filter(({ group }) => group === document.group)
       .map(({ ns }) => ns),
-    isDefault: document.isHome ?? document.group === DEFAULT_GROUP,
+    isDefault:
+      (document.isHome ?? document.group === DEFAULT_GROUP) || directory.patterns.uses(document.group),
     isAllowed: isAllowed(document, region),
     isEmpty: document.isEmpty,
   }));
