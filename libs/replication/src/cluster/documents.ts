@@ -62,7 +62,7 @@ export interface GroupDocument {
   readonly replicas: number;
   /** Non-voting replicas to read from, by region. */
   readonly readReplicas: Readonly<Record<string, number>>;
-  /** Retention of the group's history; `undefined` for each node's own configuration. */
+  /** Retention of the group's history below `OWN_RETENTION_LEVEL`; `undefined` for each node's own configuration. */
   readonly retention: Retention;
   readonly voters: readonly MemberId[];
   readonly learners: readonly MemberId[];
@@ -97,7 +97,7 @@ export interface NamespaceSettings {
   readonly quota?: Quota | undefined;
   readonly audit?: AuditLevel | undefined;
   readonly retention: Retention;
-  /** Maximum size of its history. Unlike `retention`, it doesn't affect the placement. */
+  /** Maximum size of its history. */
   readonly historyBytes?: number | undefined;
   /** Indexed fields of its objects, as singular JSONPaths. */
   readonly indexes: readonly string[];

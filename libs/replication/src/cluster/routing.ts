@@ -65,7 +65,7 @@ export class RouteTable implements Routing {
       for (const home of mayMatch ? homes : []) if (this.mayReach(home)) groups.set(home, nameInHome(home));
     }
     for (const { ns, group } of this.candidates(patterns)) {
-      if (groups.has(group) || isGivenUp(group, this.directory)) continue;
+      if (groups.has(group) || !this.mayReach(group)) continue;
       if (matchesPattern(ns, patterns) && this.mayServe(ns)) groups.set(group, ns);
     }
     return groups;
@@ -83,7 +83,7 @@ export class RouteTable implements Routing {
 
   movingAmong(patterns: readonly NamespacePattern[]): readonly string[] {
     const moving = [...this.directory.unsettled()].filter(
-      ({ group, movingTo }) => movingTo !== undefined && !isGivenUp(group, this.directory),
+      ({ group, movingTo }) => movingTo !== undefined && this.mayReach(group),
     );
     return moving.map(({ ns }) => ns).filter((ns) => matchesPattern(ns, patterns) && this.mayServe(ns));
   }

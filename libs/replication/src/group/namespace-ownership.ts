@@ -67,13 +67,6 @@ export class NamespaceOwnership {
     if ([...changes.keys()].some(isHomeRuleRow)) this.homeRules = homeRulesOf(this.applied);
   }
 
-  /** Returns the namespaces that the group serves by a recorded state. */
-  ownedNames(): readonly string[] {
-    return [...this.applied].flatMap(([ns, { state }]) =>
-      state === 'owned' && !isHomeRuleRow(ns) ? [ns] : [],
-    );
-  }
-
   stateOf(ns: string): OwnershipState {
     const known = this.applied.get(ns);
     if (known !== undefined) return known.state;

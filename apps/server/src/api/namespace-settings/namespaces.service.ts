@@ -56,6 +56,7 @@ export class NamespacesService {
         `must be at most ${maxBodyBytes}, the MAX_BODY_BYTES of this node; to allow larger bodies, raise that on every node first`,
       );
     await this.refuseDuringRemoval(checkName(ns));
+    if (isPattern(ns) && settings.regions === undefined) await this.refuseOmittedPin(ns);
     return this.responseOf(await this.engine.namespaces.set(checkName(ns), settingsOf(settings)));
   }
 
@@ -74,6 +75,16 @@ export class NamespacesService {
     throw new StateError(
       'conflict',
       'The namespace is being removed. Set its settings once the removal is done.',
+    );
+  }
+
+  /** A request that only means to change a limit must not copy all tenants to other regions. */
+  private async refuseOmittedPin(pattern: string): Promise<void> {
+    const regions = (await this.engine.namespaces.get(pattern))?.settings.regions;
+    if (regions === undefined) return;
+    throw new StateError(
+      'conflict',
+      `${pattern} is pinned to ${regions.join(', ')}, and this request would remove the pin. Repeat its regions, or send "regions": null to remove it.`,
     );
   }
 

@@ -176,7 +176,9 @@ export class SnapshotService implements SnapshotOperations {
     const dumps = held.map(({ store, ownership }) => {
       // A namespace may move while the client reads. Only the group that served it at this moment has its rows.
       const opened = ownership.copy();
-      return openDump(store, { ns, isServed: (name) => opened.mayRead(name) && routing.mayServe(name) });
+      // Without a recorded state, a namespace has never moved, even if the group has just closed its prefix.
+      const hasRows = (name: string): boolean => opened.mayRead(name) || opened.get(name) === undefined;
+      return openDump(store, { ns, isServed: (name) => hasRows(name) && routing.mayServe(name) });
     });
     const next = (maxBytes: number): readonly Uint8Array[] => {
       for (let dump = dumps[0]; dump !== undefined; dump = dumps[0]) {
