@@ -13,7 +13,7 @@ import subprocess
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import IO, Any, TypeVar
@@ -123,13 +123,14 @@ class Cluster:
 
 
 @contextmanager
-def cluster_of(count: int, **variables: str) -> Iterator[Cluster]:
+def cluster_of(count: int, regions: Sequence[str] = (), **variables: str) -> Iterator[Cluster]:
     """Starts a cluster, and removes its processes and files at the end."""
     _build_if_missing()
     names = [f"node-{at + 1}" for at in range(count)]
     ports = iter(_free_ports(3 * count))
     ports_of = {name: {"HTTP_PORT": next(ports), "ADMIN_PORT": next(ports), "PEER_PORT": next(ports)} for name in names}
-    members = ",".join(f"{name}=127.0.0.1:{ports_of[name]['PEER_PORT']}@local" for name in names)
+    region_of = dict(zip(names, regions or ["local"] * count, strict=True))
+    members = ",".join(f"{name}=127.0.0.1:{ports_of[name]['PEER_PORT']}@{region_of[name]}" for name in names)
     secret = secrets.token_urlsafe(32)
     with ExitStack() as stack:
         folder = Path(tempfile.mkdtemp(prefix="agentstate-python-"))
@@ -139,7 +140,7 @@ def cluster_of(count: int, **variables: str) -> Iterator[Cluster]:
             environment = {setting: str(port) for setting, port in ports_of[name].items()}
             if count > 1:
                 environment |= {"CLUSTER_NODES": members, "CLUSTER_SECRET": secret, "PEER_HOST": "127.0.0.1"}
-                environment["RAFT_GROUPS"] = "1"
+                environment |= {"RAFT_GROUPS": "1", "REGION": region_of[name]}
             nodes.append(Node(name, folder / name, {"NODE_ID": name, **environment, **variables}))
             stack.callback(nodes[-1].kill)
         cluster = Cluster(nodes)
