@@ -1,5 +1,5 @@
 import type { RewindStepCommand, StateError } from '#contracts';
-import { type Rewind, type Usage, UsageMeter } from '#state-machine';
+import { readNamespace, type Rewind, type Usage, UsageMeter } from '#state-machine';
 import type { Quota } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
 import { isNoRoom } from '../../disk/no-room';
@@ -67,7 +67,7 @@ export class RewindSteps {
     for (;;) {
       const usage = await driver.pageTurns.read({ ns }, this.deadlineMs(), () => {
         if (driver.get(replica.group) !== replica) throw moved();
-        return meter.read(replica.reader, ns);
+        return meter.read(replica.reader, readNamespace(replica.reader, ns));
       });
       if (usage) return usage;
     }
