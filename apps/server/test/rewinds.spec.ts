@@ -1,5 +1,7 @@
 /** Goal: the route of a rewind checks its token, moment and quota, and other features follow it. Method: a real server. */
 import { NO_SETTINGS } from '#replication';
+import { isRewinding } from '#state-machine';
+import { until } from '../../../tools/launcher/until';
 import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
 let test: TestServer;
@@ -7,7 +9,7 @@ beforeAll(async () => {
   test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
 });
 
-const token = mint(claims({ ns: '*' }));
+const token = mint(claims({ ns: '*', ops: ['GET', 'PUT', 'DELETE', 'WATCH', 'LEASE'] }));
 const post = (path: string, json: object, as = token) =>
   test.send('POST', `/v1/${path}`, { json, token: as });
 const put = async (ns: string, id: string, body: unknown) =>
@@ -54,6 +56,20 @@ it('updates indexes and searches, and reports the changed streams', async () => 
   expect(await search()).toContain('fruit');
   const where = { '$.text': 'apple' };
   expect((await post('shop/query', { where })).json()).toMatchObject([{ id: 'fruit' }]);
+});
+
+it('delays writes and claims, and refuses the initial objects of a watch', async () => {
+  const good = await put('busy', 'a', 'good');
+  await put('busy', 'a', 'bad');
+  const resume = test.holdCommands('rewindStep');
+  const rewound = post('busy/rewind', { at_seq: good });
+  await until('the lock', () => isRewinding(test.state(), 'busy'));
+  const claimed = post('busy/claim', { prefix: 'a', owner: 'me', ttl: 60 });
+  const written = put('busy', 'b', 'later');
+  expect((await test.send('GET', '/v1/busy/watch?initial=true', { token })).status).toBe(503);
+  resume();
+  expect(await written).toBeGreaterThan((await rewound).json<{ commit_seq: number }>().commit_seq);
+  expect((await claimed).text).toContain('good');
 });
 
 it('refuses a result above the quota, but replaces objects within it', async () => {

@@ -29,7 +29,7 @@ export { hasMatchingWrite } from './erasure/logged-writes';
 export { wasWritten } from './moves/written-namespace';
 export { entryExpires, rowsOfEntry } from './forks/copy';
 export { isCompactedVersion } from './forks/unmerged-changes';
-export { isReadLocked, waitsForRewinds } from './rewinds/lock';
+export { isReadLocked, isRewinding, waitsForRewinds } from './rewinds/lock';
 export { readRewind, type Rewind, rewindingNamespaces } from './rows/rewind-rows';
 export { hasIdempotencyRecord } from './batch/idempotency';
 export { Table, STATE_FORMAT_VERSION, UnknownStateFormat } from './store/format';

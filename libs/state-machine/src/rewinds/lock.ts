@@ -41,7 +41,7 @@ export function waitsForRewinds(command: NamedCommand): command is Required<Name
   return WAITING_COMMANDS.has(command.kind);
 }
 
-function isRewinding(reader: StateReader, ns: string): boolean {
+export function isRewinding(reader: StateReader, ns: string): boolean {
   const namespace = readNamespace(reader, ns);
   return namespace !== undefined && reader.get(rewindKey(namespace.number)) !== undefined;
 }

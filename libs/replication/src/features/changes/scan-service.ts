@@ -3,6 +3,7 @@ import { type ObjectScan, openScan, type StateReader } from '#state-machine';
 import type { Clock, Random } from '../../ports';
 import type { Replica } from '../../group/replica';
 import { decodeScanRequest, encodeScanResponse, type ScanRequest } from './history-messages';
+import { refuseScanDuringRewind } from './rewound-scans';
 import { HISTORY_LIMITS } from './history-limits';
 import type { ReplicaFor } from './local-history';
 
@@ -77,6 +78,7 @@ export class ScanService {
     }
     const { clock, replica } = this.options;
     const scanned = replica(to, group, ns);
+    refuseScanDuringRewind(scanned, ns);
     const { store } = scanned;
     const scan = openScan(store, ns, filter);
     const open: Open = {

@@ -30,6 +30,7 @@ import { RegionRelay } from './region-relay';
 import { RemoteHistory } from './remote-history';
 import { RemoteTailer } from './remote-tailer';
 import { ReplicaClient } from './replica-client';
+import { refuseScanDuringRewind } from './rewound-scans';
 import { ScanService } from './scan-service';
 import { partOf } from './shared-tails';
 import type { WatchBus } from './watch-bus';
@@ -186,6 +187,11 @@ export class WatchedHistory implements ChangeSource {
 
   changes(request: PageRequest, arrive: Arrival<ChangePage>): ChangePage | undefined {
     return this.sourceOf(request.ns).changes(request, arrive);
+  }
+
+  /** Throws `not_ready` during a rewind. Without a replica here, the node that serves the scan checks that. */
+  checkScan(ns: string): void {
+    refuseScanDuringRewind(this.replicaOf(ns), ns);
   }
 
   openScan(ns: string, filter: WatchFilter): ObjectScan {

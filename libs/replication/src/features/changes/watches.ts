@@ -24,7 +24,10 @@ export class Watches {
   constructor(private readonly options: WatchesOptions) {}
 
   watch(request: WatchRequest, sink: WatchSink): Promise<WatchHandle> {
-    return this.subscribe(request.ns, request.from, (hub) => hub.subscribe(request, sink));
+    return this.subscribe(request.ns, request.from, (hub) => {
+      if (request.initial) this.options.history.checkScan(request.ns);
+      return hub.subscribe(request, sink);
+    });
   }
 
   followStream(followed: FollowedStream, reader: StreamReader): Promise<() => void> {
