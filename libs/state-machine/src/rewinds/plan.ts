@@ -39,7 +39,7 @@ export function* extendPlan(context: RewindContext): Steps<void> {
       rewind.next = position;
       break;
     }
-    state.spend(CHANGE_BYTES);
+    state.spend(CHANGE_BYTES + row.length);
     const change = new ChangeRow(row);
     if (change.kind === ChangeKind.streams) noteStreams(context, streams, change);
     else if (!isIdOfRuns(change.id) && isFirstChange(context, change, position))
@@ -49,8 +49,7 @@ export function* extendPlan(context: RewindContext): Steps<void> {
   if (rewind.next === undefined) rewind.phase = 'planned';
 }
 
-function noteStreams({ state, rewind }: RewindContext, streams: Set<string>, change: ChangeRow): void {
-  state.spend(change.row.length);
+function noteStreams({ rewind }: RewindContext, streams: Set<string>, change: ChangeRow): void {
   for (const id of changedStreams(change)) {
     if (id.startsWith(RUN_IDS.all) || streams.has(id)) continue;
     if (streams.size < LIMITS.rewindStreams) streams.add(id);

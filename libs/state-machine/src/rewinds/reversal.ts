@@ -50,9 +50,10 @@ export function reversalOf({ state, ns, tsMs }: RewindContext, first: ChangeRow)
   const headRow = rows.get(headKey(ns.number, id, 0, id.length));
   const head = headRow && new HeadRow(headRow);
   const live = head?.isLive(tsMs) ? readVersion(rows, ns.number, head) : undefined;
+  state.spend(live?.jsonBytes ?? 0);
   if (endedSeq === 0) return { effect: live && 'removed', live };
   const past = versionOf(rows, ns.number, endedSeq, endedOperation).row;
-  state.spend(past.jsonBytes + (live?.jsonBytes ?? 0));
+  state.spend(past.jsonBytes);
   if (live && hasSameContent(past.json, live.json)) return {};
   const { expiresAtMs } = live && isRenewalOf(past, live) ? live : past;
   if (expiresAtMs !== 0 && expiresAtMs <= tsMs) return { effect: live && 'removed', live, hasExpired: true };
@@ -87,6 +88,7 @@ export function* writeReversals(
     const row = state.rows.get(changeKey(ns.number, seq, operation));
     // The state was restored from a snapshot, in which a later erasure has removed the change.
     if (!row) continue;
+    state.spend(row.length);
     const first = new ChangeRow(row);
     const reversal = reversalOf(context, first);
     const { effect, live, restored, expiresAtMs = 0 } = reversal;
@@ -94,7 +96,7 @@ export function* writeReversals(
     if (effect === undefined) continue;
     rewind.report[effect] += 1;
     rewind.unwrittenBytes -= storedBytes(reversal);
-    state.spend(WRITE_BYTES + storedBytes(reversal) + (live ? live.jsonBytes + labelBytes(live) : 0));
+    state.spend(WRITE_BYTES + storedBytes(reversal) + (live ? labelBytes(live) : 0));
     if (restored) {
       const fields = trailingFields(restored);
       commits.add(`${first.endedSeq} ${fields.merge_order}`);
