@@ -70,10 +70,9 @@ export class GroupRewinds implements Stage {
       steps.releaseRoom();
       return false;
     }
-    const pauseMs = pauseAfter({
-      tookMs: clock.monotonicMs() - startMs,
-      others: replica.applied - startIndex - 1,
-    });
+    const tookMs = clock.monotonicMs() - startMs;
+    // Clients wait for a rewind, so it pauses less than background work.
+    const pauseMs = Math.min(tookMs, pauseAfter({ tookMs, others: replica.applied - startIndex - 1 }));
     if (pauseMs > 0) await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
     return true;
   }
