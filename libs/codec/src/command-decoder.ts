@@ -298,6 +298,7 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
       const { ns, limit, from } = view;
       return { command: { kind: 'dropNamespace', ns, limit, ...(from === undefined ? {} : { from }) }, tsMs };
     }
+    case 'build':
     case 'rewind':
     case 'rewindStep':
     case 'trim':
@@ -314,10 +315,6 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
       return { command: view.command, tsMs };
     case 'indexes':
       return { command: { kind: 'indexes', ns: view.ns, paths: view.paths }, tsMs };
-    case 'build': {
-      const { ns, limit, limitBytes } = view;
-      return { command: { kind: 'build', ns, limit, limitBytes }, tsMs };
-    }
   }
 }
 
