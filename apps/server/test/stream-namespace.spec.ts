@@ -35,7 +35,7 @@ it('serves every route of the namespace like that of another one', async () => {
   };
   expect(routes.length).toBeGreaterThan(30);
   for (const [method, path] of routes)
-    expect(await respond(path.startsWith('/runs') ? '%73tream' : 'stream', method, path)).toEqual(
+    expect(await respond(/^\/(runs|rewind)/.test(path) ? '%73tream' : 'stream', method, path)).toEqual(
       await respond('other', method, path),
     );
   expect(test.commands.filter(({ ns }) => ns === 'streams')).toEqual([]);

@@ -1,8 +1,12 @@
 import { ApiProperty } from '@nestjs/swagger';
-import { POSITION, PositionField, TimeField } from '../requests/parameters';
+import { OptionalField } from '../requests/fields';
+import { POSITION, TimeField } from '../requests/parameters';
 
 export class RewindDto {
-  @PositionField('Commit position to return to; required unless at is set', POSITION)
+  @OptionalField(POSITION, {
+    description: 'Commit position to return to; required unless at is set',
+    example: 1,
+  })
   at_seq?: number | null;
 
   @TimeField('at_seq')
