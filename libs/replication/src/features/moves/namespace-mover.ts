@@ -46,6 +46,7 @@ const WHOLE_LOG = logIndex(2 ** 48);
  */
 export class NamespaceMover {
   private readonly busy = new Set<string>();
+  private gathering: Promise<readonly NodeStatus[]> | undefined;
 
   constructor(private readonly options: NamespaceMoverOptions) {}
 
@@ -174,11 +175,11 @@ export class NamespaceMover {
   ): Promise<void> {
     const { ns } = document;
     const { group, index, keepsBackups } = done;
-    const { directory, gather } = this.options;
+    const { directory } = this.options;
     // A restore has brought the rows back.
     if (replica && readNamespace(replica.store, ns) !== undefined && !replica.ownership.mayRead(ns))
       return this.erase(document, replica);
-    const statuses = await gather();
+    const statuses = await this.sharedStatuses();
     const key = scrubbingKey(ns, done);
     const hasScrubbed = ({ scrubbed, replicas }: NodeStatus): boolean =>
       scrubbed === undefined
@@ -196,6 +197,12 @@ export class NamespaceMover {
       scrubbing: document.scrubbing.filter((one) => one !== done),
       givenUp: givenUp.length === 0 ? undefined : givenUp,
     });
+  }
+
+  /** Thousands of namespaces of a pattern can wait for their scrubbing. An older status only delays its end. */
+  private sharedStatuses(): Promise<readonly NodeStatus[]> {
+    this.gathering ??= this.options.gather().finally(() => (this.gathering = undefined));
+    return this.gathering;
   }
 
   /** Forgets a group that can't erase anything, once no node has a replica of it. */
