@@ -1,5 +1,6 @@
 import {
   type ClaimCommand,
+  type BuildCommand,
   type Command,
   type DropNamespaceCommand,
   type ForkCommand,
@@ -115,15 +116,8 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
       return encodeRules(command, tsMs);
     case 'indexes':
       return encodeIndexes(command, tsMs);
-    case 'build': {
-      const { ns, limit, limitBytes } = command;
-      const bodyBytes = 1 + sizedLength(ns.length) + varintLength(limit) + varintLength(limitBytes);
-      const writer = begin(CommandKind.build, tsMs, bodyBytes);
-      writer.string(ns);
-      writer.varint(limit);
-      writer.varint(limitBytes);
-      return writer.finish();
-    }
+    case 'build':
+      return encodeBuild(command, tsMs);
   }
 }
 
@@ -149,6 +143,16 @@ function encodeFork(command: ForkCommand, tsMs: number): Uint8Array {
 function encodeRewind(command: RewindCommand | RewindStepCommand, tsMs: number): Uint8Array {
   const writer = begin(CommandKind[command.kind], tsMs, 64, command.kind === 'rewind' ? command : NO_GUARDS);
   writeRewind(writer, command);
+  return writer.finish();
+}
+
+function encodeBuild(command: BuildCommand, tsMs: number): Uint8Array {
+  const { ns, limit, limitBytes } = command;
+  const bodyBytes = 1 + sizedLength(ns.length) + varintLength(limit) + varintLength(limitBytes);
+  const writer = begin(CommandKind.build, tsMs, bodyBytes);
+  writer.string(ns);
+  writer.varint(limit);
+  writer.varint(limitBytes);
   return writer.finish();
 }
 
