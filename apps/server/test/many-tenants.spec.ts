@@ -51,6 +51,21 @@ it('gives each older and newer tenant the index, the quota and the search fields
   expect(await scrape()).not.toContain('namespace_quota_used{');
 });
 
+it('keeps no rows for the index of a tenant without data or settings of its own', async () => {
+  test = await startTestServer();
+  await configure('t-*', SETTINGS);
+  await put('t-deleted');
+  await configure('t-unused', { max_qps: 100 });
+  await untilIndexed(2);
+  await test.send('DELETE', '/v1/t-deleted/objects/a');
+  await test.forgetHistory();
+  await test.send('DELETE', '/admin/namespaces/t-unused');
+  await untilIndexed(0);
+  for (const ns of ['t-deleted', 't-unused']) expect(readNamespace(test.state(), ns)).toBeUndefined();
+  await put('t-deleted');
+  await untilIndexed(1);
+});
+
 it('limits the history and the rate of each tenant separately', async () => {
   test = await startTestServer();
   const json = { body: 'x'.repeat(300_000) };

@@ -53,6 +53,7 @@ export function applyBuild(state: BatchState, view: BuildView): Applied {
   if (namespace === undefined) return done(state);
   const left = dropRows(state, namespace, Math.max(1, view.limit));
   if (left > 0) buildRows(state, namespace, { limit: left, limitBytes: view.limitBytes });
+  if (state.fieldIndexes(namespace).length === 0) state.noteEmptied(namespace.number);
   return done(state);
 }
 

@@ -95,11 +95,12 @@ export class FieldIndexing implements Reviewer {
 
   private stepOf(ns: string, row: NamespaceRow | undefined): IndexStep | undefined {
     const { directory, rowsPerStep } = this.options;
-    // An index creates its namespace. That of a pattern would bring back every deleted one.
-    const exists = row !== undefined || directory.namespaces.get(ns)?.dropped === false;
-    if (!exists || !this.mayChange(ns)) return undefined;
+    if (!this.mayChange(ns) || row?.removalId !== undefined) return undefined;
     const known = row === undefined ? [] : readFieldIndexes(this.replica.store, row.number);
-    const paths = directory.settingsOf(ns)?.indexes ?? NO_PATHS;
+    // An index creates its namespace. That of a pattern must not bring back a deleted one, or keep its rows.
+    const wasWritten = row !== undefined && (row.commitSeq > 0 || row.objects > 0);
+    const exists = wasWritten || directory.namespaces.get(ns)?.dropped === false;
+    const paths = exists ? (directory.settingsOf(ns)?.indexes ?? NO_PATHS) : NO_PATHS;
     if (!isAsSet(known, paths)) return { kind: 'indexes', ns, paths };
     if (known.every(({ state }) => state === 'ready')) return undefined;
     return { kind: 'build', ns, limit: rowsPerStep, limitBytes: BYTES_PER_STEP };
