@@ -61,7 +61,7 @@ export type {
 export { Forks } from './features/forks/forks';
 export type { DefaultSettings } from './features/forks/inherited-settings';
 export { type Difference, PastReads } from './features/forks/past-reads';
-export type { QuotaReport } from './features/quotas/quotas';
+export type { QuotaReport } from './features/quotas/fullest-namespaces';
 export type { RunsReport } from './features/runs/run-metrics-part';
 export type { TracedCommand, WriteTracer } from './group/write-tracer';
 export { RegionChanged } from './cluster/region-change';

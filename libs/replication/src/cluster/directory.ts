@@ -38,7 +38,6 @@ export class Directory {
   private readonly holdersByGroup = new Map<GroupId, readonly MemberId[]>();
   private readonly namespacesByName = new Map<string, Versioned<NamespaceDocument>>();
   private readonly unsettledNames = new Set<string>();
-  private readonly indexedNames = new Set<string>();
   private readonly homeRegions = new Map<string, string>();
   private readonly leasedNames = new Set<string>();
   private readonly retainedNames = new Set<string>();
@@ -163,11 +162,6 @@ export class Directory {
     }
   }
 
-  /** Namespaces whose settings contain indexes. */
-  get indexed(): ReadonlySet<string> {
-    return this.indexedNames;
-  }
-
   /** The namespaces whose settings name a home region, with that region. */
   get homed(): ReadonlyMap<string, string> {
     return this.homeRegions;
@@ -262,7 +256,6 @@ export class Directory {
     this.count(document, 1);
     const { movingTo, erasing, scrubbing } = document;
     if (movingTo !== undefined || erasing.length + scrubbing.length > 0) this.unsettledNames.add(document.ns);
-    if (document.settings.indexes.length > 0) this.indexedNames.add(document.ns);
     const { homeRegion, reads, retention } = document.settings;
     if ((retention.seconds ?? retention.commits) !== undefined) this.retainedNames.add(document.ns);
     if (reads === 'lease') this.leasedNames.add(document.ns);
@@ -274,7 +267,6 @@ export class Directory {
     if (document !== undefined) this.count(document, -1);
     this.namespacesByName.delete(ns);
     this.unsettledNames.delete(ns);
-    this.indexedNames.delete(ns);
     this.leasedNames.delete(ns);
     this.homeRegions.delete(ns);
     this.retainedNames.delete(ns);

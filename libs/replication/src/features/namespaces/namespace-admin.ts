@@ -67,18 +67,6 @@ export class NamespaceAdmin implements NamespaceOperations {
     return this.options.directory.servingRegions(ns);
   }
 
-  *searchable(): Iterable<string> {
-    const { directory, driver } = this.options;
-    // Forks get their index with their first search, because clients can create many of them.
-    for (const { ns, settings, group } of directory.namespaces.values())
-      if (
-        settings.search !== undefined &&
-        settings.inheritedFrom === undefined &&
-        driver.get(group) !== undefined
-      )
-        yield ns;
-  }
-
   hasReplica(ns: string): boolean {
     const { driver, routing } = this.options;
     return driver.get(routing.groupOf(ns)) !== undefined;

@@ -31,8 +31,6 @@ export interface NamespaceOperations {
   settings(ns: string): NamespaceSettings | undefined;
   /** Returns the regions whose nodes may serve a namespace, from memory; `undefined` for all. */
   servingRegions(ns: string): readonly string[] | undefined;
-  /** Returns the namespaces with search settings of which this node holds a replica, from memory. */
-  searchable(): Iterable<string>;
   /** Whether this node holds an intact replica of the namespace. */
   hasReplica(ns: string): boolean;
   /** Lists all configured namespaces and patterns, sorted by name. Rejects with `no_leader` or `timeout`. */

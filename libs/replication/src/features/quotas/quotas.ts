@@ -13,8 +13,6 @@ import { FullestNamespaces, fullestOf, type QuotaReport } from './fullest-namesp
 import { exceedsAllowance } from './quota';
 import { QuotaGate } from './quota-gate';
 
-export type { QuotaReport };
-
 export interface QuotasOptions {
   /** Applies to each resource for which a namespace has no limit of its own. */
   readonly defaultQuota?: Quota | undefined;
