@@ -22,6 +22,7 @@ import { snapshotBench } from './snapshots';
 import { stallsBench } from './stalls/stalls-bench';
 import { storageBench } from './storage/storage-bench';
 import { streamsBench } from './streams/streams-bench';
+import { tenantsBench } from './tenants/tenants-bench';
 import { distanceBench } from './watch/distance-bench';
 import { watchBench } from './watch/watch-bench';
 import { CONNECTIONS } from './workload';
@@ -37,6 +38,7 @@ interface Settings {
   readonly connections: number;
   readonly divisor: number;
   readonly days: number;
+  readonly tenants: number;
   readonly print: (line: string) => void;
 }
 
@@ -144,6 +146,11 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     about: 'appends to streams, and 1000 streams with tokens, compared with the reference server and Redis',
     run: streamsBench,
   },
+  tenants: {
+    about: 'idle CPU time, the start and puts of three nodes with 100000 namespaces, compared with 100',
+    seconds: 15,
+    run: tenantsBench,
+  },
   distance: {
     about: 'latency of watch events in a distant region, with and without NATS and a replica',
     run: distanceBench,
@@ -181,6 +188,10 @@ Options of storage:
   --days N          number of days (default 30)
   --seconds N       least length of a day (default 60)
 
+Options of tenants:
+  --tenants N       number of namespaces (default 100000)
+  --seconds N       length of an idle period (default 15)
+
 Options of stalls:
   --rows A,B        only these of tags, objects, large, json, operands, streams, calls
   --baseline PATH   measures bin/agentstate of another build instead
@@ -201,6 +212,7 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
         objects: { type: 'string' },
         divisor: { type: 'string', default: '1' },
         days: { type: 'string', default: '30' },
+        tenants: { type: 'string', default: '100000' },
         full: { type: 'boolean', default: false },
       },
     });
@@ -212,8 +224,10 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
     const objects = values.objects === undefined ? undefined : Number(values.objects);
     const divisor = Number(values.divisor);
     const days = Number(values.days);
+    const tenants = Number(values.tenants);
     const isWhole = (value: number): boolean => Number.isSafeInteger(value) && value > 0;
-    if (![rounds, seconds, connections, divisor, days, objects ?? 1].every(isWhole)) return undefined;
+    if (![rounds, seconds, connections, divisor, days, tenants, objects ?? 1].every(isWhole))
+      return undefined;
     const print = (line: string): void => {
       process.stdout.write(`${line}\n`);
     };
@@ -225,7 +239,19 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
         print(`Use Node ${recommended}, as the image does, to compare with bench/README.md.`);
       const { full, baseline } = values;
       const rows = values.rows?.split(',');
-      await bench.run({ rounds, seconds, objects, full, rows, baseline, connections, divisor, days, print });
+      await bench.run({
+        rounds,
+        seconds,
+        objects,
+        full,
+        rows,
+        baseline,
+        connections,
+        divisor,
+        days,
+        tenants,
+        print,
+      });
     };
   } catch {
     return undefined;
