@@ -117,7 +117,7 @@ export class EngineMetrics implements EngineObserver {
   }
 
   readQuotas(report: () => readonly QuotaReport[]): void {
-    registerQuotaMetrics(this.registry, () => (this.gauges ? report() : Promise.resolve([])));
+    registerQuotaMetrics(this.registry, () => (this.gauges ? report() : []));
   }
 
   readRuns(report: () => Promise<RunsReport>): void {
