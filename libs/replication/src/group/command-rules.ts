@@ -230,8 +230,8 @@ function buildStep({ ns, limitBytes }: BuildCommand): CopyStep {
   return { work: 'index', ns, bytes: limitBytes };
 }
 
-function moveStep({ ns, rows }: ImportCommand): CopyStep {
-  return { work: 'move', ns, bytes: rows.length };
+function moveStep({ ns, rows }: ImportCommand): CopyStep | undefined {
+  return rows.length === 0 ? undefined : { work: 'move', ns, bytes: rows.length };
 }
 
 function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolean {

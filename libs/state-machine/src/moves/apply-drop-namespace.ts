@@ -2,6 +2,7 @@ import { ByteReader, type CommandView } from '#codec';
 import type { Applied, RowPlace } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
 import { NAMESPACE_TABLES, Table } from '../store/format';
+import { setLoaded } from './apply-import';
 import { EXPIRING_TABLES, expiryKeyOf } from './expiring-rows';
 import { commitKey, namespacePrefix, prefixRange } from '../store/keys';
 import { readNamespace } from '../rows/namespaces';
@@ -26,6 +27,7 @@ export function applyDropNamespace(state: BatchState, { ns, limit, from }: DropV
     const detail = 'this group still serves the namespace, so it cannot be erased';
     return { outcome: { kind: 'rejected', code: 'conflict', detail }, changes: [] };
   }
+  setLoaded(state, ns, ownership, false);
   const namespace = state.namespace(ns);
   const isDone = namespace === undefined || dropAll(state, namespace.number, { limit, from });
   if (isDone && namespace !== undefined) state.dropNamespace(namespace);

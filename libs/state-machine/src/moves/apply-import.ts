@@ -5,13 +5,13 @@ import { decodeCommit } from '../rows/change-row';
 import { NO_VALUE, Table } from '../store/format';
 import { decodeNamespace } from '../rows/namespaces';
 import { type PortableRow, decodeRows, keyOfRow } from './portable-rows';
-import { readOwnership } from '../rows/ownerships';
+import { encodeOwnership, type Ownership, ownershipKey, readOwnership } from '../rows/ownerships';
 
 type ImportView = Extract<CommandView, { kind: 'import' }>;
 
 /**
  * Writes the rows of a namespace that is being moved in, and deletes the rows that are marked as missing. Rejected
- * unless the namespace is loading at this generation.
+ * unless the namespace is loading at this generation. An import without rows marks the copy as complete.
  */
 export function applyImport(state: BatchState, { ns, generation, rows }: ImportView): Applied {
   const { counters } = state;
@@ -20,9 +20,15 @@ export function applyImport(state: BatchState, { ns, generation, rows }: ImportV
     const detail = `the namespace is not loading at generation ${generation}`;
     return { outcome: { kind: 'rejected', code: 'conflict', detail }, changes: [] };
   }
+  setLoaded(state, ns, ownership, rows.length === 0);
   const namespace = state.namespace(ns) ?? state.createNamespace(ns);
   for (const row of decodeRows(rows)) importRow(state, namespace, row);
   return { outcome: { kind: 'done', commitSeq: counters.commitSeq, results: [] }, changes: [] };
+}
+
+export function setLoaded(state: BatchState, ns: string, ownership: Ownership, isLoaded: boolean): void {
+  if ((ownership.isLoaded ?? false) === isLoaded) return;
+  state.rows.put(ownershipKey(ns), encodeOwnership({ ...ownership, isLoaded: isLoaded || undefined }));
 }
 
 function importRow(state: BatchState, namespace: OpenNamespace, row: PortableRow): void {

@@ -13,7 +13,12 @@ export interface Ownership {
    * again.
    */
   readonly skipped?: SkippedRows | undefined;
+  /** Set while a loading namespace has all its rows, so that a new leader doesn't copy them again. */
+  readonly isLoaded?: true | undefined;
 }
+
+/** Added to the byte of the state. */
+const LOADED = 0x80;
 
 export interface SkippedRows {
   readonly commitSeq: CommitSeq;
@@ -32,10 +37,10 @@ export function ownershipKey(ns: string): Uint8Array {
   return writer.finish();
 }
 
-export function encodeOwnership({ generation, state, skipped }: Ownership): Uint8Array {
+export function encodeOwnership({ generation, state, skipped, isLoaded }: Ownership): Uint8Array {
   const writer = new ByteWriter(23);
   writer.u64(generation);
-  writer.u8(OWNERSHIP_STATES.indexOf(state));
+  writer.u8(OWNERSHIP_STATES.indexOf(state) | (isLoaded ? LOADED : 0));
   if (skipped !== undefined) {
     writer.u64(skipped.commitSeq);
     writer.u48(skipped.expiresAtMs);
@@ -80,10 +85,11 @@ export function ownershipWrites(changes: OwnershipChanges): WriteSet {
 export function decodeOwnership(row: Uint8Array): Ownership {
   const reader = new ByteReader(row);
   const generation = reader.u64();
-  const state = OWNERSHIP_STATES[reader.u8()];
+  const byte = reader.u8();
+  const state = OWNERSHIP_STATES[byte & ~LOADED];
   const skipped =
     reader.remaining === 0 ? undefined : { commitSeq: reader.u64() as CommitSeq, expiresAtMs: reader.u48() };
   reader.expectEnd('an ownership row');
   if (state === undefined) throw new Error('unknown state in an ownership row');
-  return { generation, state, skipped };
+  return { generation, state, skipped, isLoaded: byte >= LOADED || undefined };
 }

@@ -39,6 +39,7 @@ async function beginMove(bytesPerSecond = 2 * BYTES) {
     sender: () => holders.find((host) => links.get(host)!.carriedBytes > BYTES / 2),
     carriedBytes: () => [...links.values()].reduce((sum, link) => sum + link.carriedBytes, 0),
     isFrozen: () => holders.some((host) => host.isUp && stateAt(host) !== 'owned'),
+    isReleased: () => holders.some((host) => stateAt(host) === 'released'),
     hasArrived: () =>
       cluster.up.every(({ node }) => node!.directory.namespaces.get(NS)?.movingTo === undefined),
   };
@@ -80,6 +81,14 @@ it('ends the freeze while the receiver is down', async () => {
   await move.cluster.until('freeze', move.isFrozen);
   move.receiver.crash(false);
   await move.cluster.until('end of the freeze', () => !move.isFrozen());
+  move.receiver.boot();
+  await expectLiveCopy(move);
+}, 60_000);
+
+it('keeps the copy if the receiver restarts during the hand-over', async () => {
+  const move = await beginMove();
+  await move.cluster.until('hand-over', move.isReleased);
+  move.receiver.crash(false);
   move.receiver.boot();
   await expectLiveCopy(move);
 }, 60_000);

@@ -1,5 +1,5 @@
 import { type CommitSeq, type MemberId, NO_MEMBER, StateError } from '#contracts';
-import { readNamespace } from '#state-machine';
+import { readNamespace, readOwnerships } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument } from '../../cluster/documents';
 import { isNoRoom } from '../../disk/no-room';
@@ -64,7 +64,8 @@ export class Arrivals {
       room.handedOver(ns);
     }
     const attempt = { document, target, copy, isHandedOver };
-    await this.copyWithinRoom(attempt);
+    const hasAllRows = isHandedOver && readOwnerships(target.store).get(ns)?.isLoaded === true;
+    if (!hasAllRows) await this.copyWithinRoom(attempt);
     // Watchers have been sent positions of the old group for as long as it served the namespace.
     const seqFloor = await this.advance(attempt, 'released');
     await copy.propose({ kind: 'ownership', ns, generation, state: 'owned', seqFloor });
@@ -114,6 +115,7 @@ export class Arrivals {
       if (target.ownership.get(ns) !== undefined) await dropRows(copy, ns);
       await copy.propose({ kind: 'ownership', ns, generation, state: 'loading', seqFloor: NO_FLOOR });
       await this.copyAll(attempt);
+      await copy.markLoaded();
     } catch (error) {
       this.triedSources.set(ns, copy.triedSources);
       if (!isNoRoom(error)) throw error;

@@ -7,9 +7,10 @@ import {
   StateError,
   type Term,
 } from '#contracts';
-import { firstRowFrom, isIndependentPage, readBack, type StateReader } from '#state-machine';
+import { firstRowFrom, isIndependentPage, readBack, readNamespace, type StateReader } from '#state-machine';
 import { moved } from '../../errors';
 import type { Replica } from '../../group/replica';
+import { DOWNLOADS_LEVEL } from '../../protocol/levels';
 import { PageImports } from './page-imports';
 import { RowClient, type RowClientOptions } from './row-client';
 import { followingRequest, type RowRequest, type RowStage } from './row-request';
@@ -90,6 +91,16 @@ export class NamespaceCopy {
   /** Copies all rows of a frozen namespace into a group that has none of them. */
   async frozen(): Promise<void> {
     await this.copyPages('frozen');
+  }
+
+  /** Records in the target that it has all rows. */
+  async markLoaded(): Promise<void> {
+    const { ns, generation } = this.job;
+    // Older replicas wouldn't store the mark.
+    if (this.options.directory.commandLevel < DOWNLOADS_LEVEL) return;
+    // Any import would create a namespace that has no rows.
+    if (readNamespace(this.store, ns) !== undefined)
+      await this.propose({ kind: 'import', ns, generation, rows: new Uint8Array(0) });
   }
 
   /** Proposes a command in the target group, but only in the term of the copy. */
