@@ -15,6 +15,7 @@ const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = {
   untoldRemoval: 5,
   mergeWithoutRoom: 7,
   eraseWithoutRoom: 9,
+  activeBeforeErased: 2,
 };
 
 /**

@@ -146,6 +146,10 @@ const PRODUCT_BUGS = {
   reportTwice: [['state-machine/src/runs/report.js', 'eventsJson, producer)', 'eventsJson)']],
   /** Merges, erasures and direct writes leave the queues of runs as they are. */
   leaveQueues: [['state-machine/src/runs/repair.js', 'yield* continueRepair(threads, owed);', ';']],
+  /** The pin of a prefix counts as active while the files of other regions still have its data. */
+  activeBeforeErased: [
+    ['replication/src/features/namespaces/namespace-views.js', 'unsettled.some(hasMisplacedCopies)', 'false'],
+  ],
   /** A merge reserves no room on the disks. */
   mergeWithoutRoom: [['replication/src/group/command-rules.js', 'copies: mergeStep,', '']],
   /** An erasure copies states and snapshots without reserving room. */
@@ -177,6 +181,9 @@ export const FORK_BUGS: readonly SimulatedBug[] = [
 
 /** Bugs in the runs of agents. With other bugs, there are none. */
 export const RUN_BUGS: readonly SimulatedBug[] = ['reportTwice', 'leaveQueues'];
+
+/** Bugs in the pins of prefixes. Runs with these bugs have tenants. */
+export const TENANT_BUGS: readonly SimulatedBug[] = ['activeBeforeErased'];
 
 /** Bugs in the reservation of disk space. Runs with these bugs start copies on full disks. */
 export const DISK_BUGS: readonly SimulatedBug[] = ['mergeWithoutRoom', 'eraseWithoutRoom'];

@@ -1,4 +1,4 @@
-import { DISK_BUGS, LEASE_BUGS, SIMULATED_BUGS, type SimulatedBug } from './planted-bugs';
+import { DISK_BUGS, LEASE_BUGS, SIMULATED_BUGS, type SimulatedBug, TENANT_BUGS } from './planted-bugs';
 
 export interface RunArguments {
   readonly seeds: number;
@@ -9,11 +9,12 @@ export interface RunArguments {
   readonly bug: SimulatedBug | undefined;
   readonly distant: boolean;
   readonly fullDisks: boolean;
+  readonly tenants: boolean;
 }
 
 const STEPS_DEFAULT = 20_000;
 
-export const USAGE = `usage: npm run sim -- [--seeds N] [--seed S] [--steps K] [--seconds T] [--distant | --full-disks] [--bug NAME]
+export const USAGE = `usage: npm run sim -- [--seeds N] [--seed S] [--steps K] [--seconds T] [--distant | --full-disks | --tenants] [--bug NAME]
 
   --seeds N     number of seeds to run (default 1)
   --seed S      first seed (default 1)
@@ -21,12 +22,13 @@ export const USAGE = `usage: npm run sim -- [--seeds N] [--seed S] [--steps K] [
   --seconds T   start no seed after T seconds, and report the others as skipped
   --distant     regions are far apart: leaders follow their callers and serve reads under leases
   --full-disks  copies start on disks of random fullness; a run ends when they are done, whatever --steps is
+  --tenants     the pin of a prefix changes, while its tenants write, rewind and are removed
   --bug NAME    plant a bug, to check that the simulator finds it: ${SIMULATED_BUGS.join(', ')}
 `;
 
 /** Returns `undefined` if the arguments are invalid. */
 export function parseRunArguments(all: readonly string[]): RunArguments | undefined {
-  const args = all.filter((arg) => arg !== '--distant' && arg !== '--full-disks');
+  const args = all.filter((arg) => !['--distant', '--full-disks', '--tenants'].includes(arg));
   const values = new Map<string, string>();
   for (let at = 0; at < args.length; at += 2) {
     const [name, value] = [args[at], args[at + 1]];
@@ -48,6 +50,7 @@ export function parseRunArguments(all: readonly string[]): RunArguments | undefi
   if (!isSound || (values.has('--bug') && bug === undefined)) return undefined;
   const distant = all.includes('--distant') || LEASE_BUGS.some((one) => one === bug);
   const fullDisks = all.includes('--full-disks') || DISK_BUGS.some((one) => one === bug);
-  if (distant && fullDisks) return undefined;
-  return { seeds, firstSeed, steps, seconds, bug, distant, fullDisks };
+  const tenants = all.includes('--tenants') || TENANT_BUGS.some((known) => known === bug);
+  if ([distant, fullDisks, tenants].filter(Boolean).length > 1) return undefined;
+  return { seeds, firstSeed, steps, seconds, bug, distant, fullDisks, tenants };
 }

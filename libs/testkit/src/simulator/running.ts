@@ -8,8 +8,6 @@ import { checkFinished, checkQueues, isUnfinished, type RunBody, runsIn, type St
 import { RunWorker } from './run-worker';
 import type { World } from './world';
 
-const ORIGIN = 'agent://runs';
-const FORK = 'agent://forked-runs';
 const THREADS = ['a', 'b', 'c'];
 const RUNS = 16;
 const KINDS = ['emit', 'emit', 'emit', 'once', 'once', 'ask', 'sleep', 'child'] as const;
@@ -18,6 +16,8 @@ export interface RunningOptions {
   readonly world: World;
   readonly random: SeededStream;
   readonly regions: readonly string[];
+  /** Makes the namespaces tenants: they get their settings from this prefix, and are rewound. */
+  readonly prefix?: string | undefined;
 }
 
 /** Runs with dying workers, while an operator moves, forks, merges, erases and limits their namespace. */
@@ -27,7 +27,9 @@ export class Running {
   isDone = false;
   private isSending = true;
   private isServing = true;
-  private readonly namespaces = new Set([ORIGIN]);
+  private readonly origin: string;
+  private readonly fork: string;
+  private readonly namespaces = new Set<string>();
   private readonly positions: number[] = [];
   /** By namespace and key, the acknowledged results of a run. */
   private readonly acknowledged = new Map<string, Map<string, string>>();
@@ -35,7 +37,12 @@ export class Running {
   private readonly forked = new Set<string>();
   private sent = 0;
 
-  constructor(private readonly options: RunningOptions) {}
+  constructor(private readonly options: RunningOptions) {
+    const { prefix = 'agent://' } = options;
+    this.origin = `${prefix}runs`;
+    this.fork = `${prefix}forked-runs`;
+    this.namespaces.add(this.origin);
+  }
 
   start(): void {
     this.run().catch((error: unknown) => this.options.world.broken(error));
@@ -57,7 +64,7 @@ export class Running {
     for (const ns of this.namespaces) {
       for (const run of runsIn(await client.objects(ns))) {
         const results =
-          ns === ORIGIN && this.isForked(run) ? undefined : this.acknowledged.get(`${ns} ${run.key}`);
+          ns === this.origin && this.isForked(run) ? undefined : this.acknowledged.get(`${ns} ${run.key}`);
         checkFinished(ns, run, await client.events(ns, run.key), results ?? new Map());
         if (run.status === 'done') this.sights.doneRuns++;
       }
@@ -104,7 +111,7 @@ export class Running {
       } as const;
       const ns = random.pick([...this.namespaces]);
       const outcome = await client.act(ns, action);
-      if (outcome?.kind === 'done' && ns === ORIGIN) this.positions.push(outcome.commitSeq);
+      if (outcome?.kind === 'done' && ns === this.origin) this.positions.push(outcome.commitSeq);
     }
   }
 
@@ -150,33 +157,33 @@ export class Running {
         'erase',
         'delete',
         'terminate',
-        'settings',
+        this.options.prefix === undefined ? 'settings' : 'rewind',
       ] as const);
-      if (kind === 'merge' && !this.namespaces.has(FORK)) continue;
-      if (kind === 'fork') this.namespaces.add(FORK);
+      if (kind === 'merge' && !this.namespaces.has(this.fork)) continue;
+      if (kind === 'fork') this.namespaces.add(this.fork);
       const { last } = await client.repeat(kind, this.disturbance(kind, random, `disturbance ${left}`));
       if (!(last instanceof StateError)) this.sights.disturbedRuns++;
     }
   }
 
   private disturbance(
-    kind: 'fork' | 'merge' | 'erase' | 'delete' | 'terminate' | 'settings',
+    kind: 'fork' | 'merge' | 'erase' | 'delete' | 'terminate' | 'settings' | 'rewind',
     random: SeededStream,
     key: string,
   ): Request<unknown> {
-    const [ns, thread] = [ORIGIN, random.pick(THREADS)];
+    const [ns, thread] = [this.origin, random.pick(THREADS)];
     const idempotency = { key, fingerprint: key };
     const sender = { ns, client: key, idempotency, authorizeDeletion: (): void => undefined };
     switch (kind) {
       case 'fork': {
         const at = { seq: random.pick([1, ...this.positions.slice(-3)]) };
         for (let number = 1; number <= this.sent; number++) this.forked.add(keyOf(number));
-        return (engine, limit) => engine.forks.fork({ ...sender, to: FORK, at }, limit);
+        return (engine, limit) => engine.forks.fork({ ...sender, to: this.fork, at }, limit);
       }
       case 'merge': {
         const request = {
           ...sender,
-          from: FORK,
+          from: this.fork,
           onConflict: random.pick(['ours', 'theirs'] as const),
           bodyLimitBytes: 1e6,
         };
@@ -199,6 +206,10 @@ export class Running {
       case 'terminate':
         return (engine, limit) =>
           engine.write({ kind: 'runs', ns, action: { type: 'terminate', thread }, idempotency }, limit);
+      case 'rewind': {
+        const at = { seq: random.pick([1, ...this.positions]) };
+        return (engine, limit) => engine.rewinds.rewind({ ns, at, idempotency }, limit);
+      }
       case 'settings': {
         const { regions } = this.options;
         const pin =

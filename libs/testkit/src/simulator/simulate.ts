@@ -19,6 +19,14 @@ export function simulate(options: SimulationOptions): Promise<SimulationOutcome>
   return outcomeOf(options.seed, simulation, () => simulation.run());
 }
 
+/** Runs one seed of tenants below a prefix whose pin changes, with runs. Empty groups end soon. */
+export function simulateTenants(
+  options: Pick<SimulationOptions, 'seed' | 'steps' | 'bug'>,
+): Promise<SimulationOutcome> {
+  const tuning = { emptyGroupMs: 600 };
+  return simulate({ ...options, tenants: true, regional: true, forgets: false, traits: ['runs'], tuning });
+}
+
 /** Runs one seed of copies on disks of random fullness. */
 export function simulateFullDisks(seed: number): Promise<SimulationOutcome<FullDiskReport>> {
   const copies = new FullDiskRun(seed);

@@ -38,6 +38,7 @@ import { SimBus } from './sim-bus';
 import { SimNetwork } from './sim-network';
 import { StrandedLeaders } from './stranded-leaders';
 import { TaskWorkers } from './task-workers';
+import { TENANT_PREFIX, Tenants } from './tenants/tenants';
 import { Trace } from './trace';
 import { drawTraits, type Trait } from './traits';
 import { Traveler } from './traveler';
@@ -57,6 +58,8 @@ export interface SimulationOptions {
   readonly regional?: boolean;
   /** Whether its regions are far apart, so that leaders follow their callers. Implies `regional`. */
   readonly distant?: boolean;
+  /** Whether tenants below a pinned prefix replace the other clients. See `simulateTenants`. */
+  readonly tenants?: boolean;
   /** Whether the cluster has two home groups, and its nodes one or two shards; by default in every seventh seed. */
   readonly sharded?: boolean;
   /** The number of shards of every node; by default it may change at each start. */
@@ -104,6 +107,7 @@ export interface SimulationReport {
   readonly forks: ForkSights | undefined;
   /** Absent in runs of the simulator without runs of agents. */
   readonly runs: Running['sights'] | undefined;
+  readonly tenants: Tenants['sights'] | undefined;
   readonly streams: number;
   /** `unknown` if the history exceeded the limit of the linearizability checker. */
   readonly history: 'linearizable' | 'unknown';
@@ -157,6 +161,7 @@ export class Simulation implements World {
   private readonly workers: TaskWorkers | undefined;
   private readonly forking: Forking | undefined;
   private readonly running: Running | undefined;
+  private readonly tenants: Tenants | undefined;
   private checks: (() => void)[] = [];
   private failure: Error | undefined;
   private steps = 0;
@@ -192,16 +197,10 @@ export class Simulation implements World {
     this.regions = isRegional ? REGIONS : ONE_REGION;
     this.makeHosts(shape.chance(0.25) || isRegional ? 5 : 3);
     this.clients = new Clients(this, this.random);
-    this.watchers = [
-      this.makeWatcher('watcher 1', OBJECTS, {}),
-      this.makeWatcher('watcher 2', OBJECTS, { prefix: 'a', tags: { by: 'client 1' } }),
-      this.makeWatcher('watcher 3', BATCHES, shape.chance(0.5) ? {} : { type: 'other' }),
-      this.makeWatcher('watcher 4', OBJECTS, { where: LARGE }),
-      ...(isRegional
-        ? ROAMING.map((ns, at) => this.makeWatcher(`watcher of ${ns}`, ns, at === 0 ? {} : { where: LARGE }))
-        : []),
-    ];
-    const drawn = FAULTS.filter(() => shape.chance(0.5));
+    this.watchers = options.tenants ? [] : this.makeWatchers(shape, isRegional);
+    // After all clocks have stepped back, a move to a new group waits for minutes, and so would a pin.
+    const excluded = options.tenants ? 'allClocksJump' : undefined;
+    const drawn = FAULTS.filter((fault) => shape.chance(0.5) && fault !== excluded);
     this.enabled = options.faults ?? (bug && REVEALING_FAULTS[bug]) ?? drawn;
     const faults = this.enabled.length > 0 ? this.enabled : FAULTS;
     this.membership = new Membership({
@@ -213,12 +212,18 @@ export class Simulation implements World {
       addHost: (identity, region) => this.addHost(identity, region),
     });
     const about = { world: this, regionRule: this.regionRule, regions: this.regions };
-    this.moves = isRegional ? new Moves({ ...about, random: this.random.fork('moves') }) : undefined;
+    const ofTenants = { ...about, members: () => this.living() };
+    this.tenants = options.tenants
+      ? new Tenants({ ...ofTenants, random: this.random.fork('tenants') })
+      : undefined;
+    this.moves =
+      isRegional && !options.tenants ? new Moves({ ...about, random: this.random.fork('moves') }) : undefined;
     // Forks would only slow down the search for a planted bug elsewhere.
     const hasForks = bug === undefined ? this.traits.has('forks') : FORK_BUGS.includes(bug);
     this.forking = hasForks ? new Forking({ ...about, random: this.random.fork('forks') }) : undefined;
     const hasRuns = bug === undefined ? this.traits.has('runs') : RUN_BUGS.includes(bug);
-    this.running = hasRuns ? new Running({ ...about, random: this.random.fork('runs') }) : undefined;
+    const prefix = options.tenants ? TENANT_PREFIX : undefined;
+    this.running = hasRuns ? new Running({ ...about, prefix, random: this.random.fork('runs') }) : undefined;
     const { tally } = this.clients;
     const atWork = { name: 'the workers', world: this, random: this.random.fork('workers'), tally };
     this.workers = this.traits.has('tasks') ? new TaskWorkers(atWork) : undefined;
@@ -242,13 +247,15 @@ export class Simulation implements World {
     this.isWholeRun = true;
     for (const host of this.hosts.values()) host.boot();
     if (this.homeGroups > 1) this.membership.startShards();
-    this.clients.start();
+    if (this.tenants === undefined) this.clients.start();
+    else this.clients.stop();
+    this.tenants?.start();
     for (const watcher of this.watchers) watcher.start();
     this.moves?.start();
     this.workers?.start();
     this.forking?.start();
     this.running?.start();
-    this.indexing.start();
+    if (this.tenants === undefined) this.indexing.start();
     this.traveler?.start();
     this.stranded?.start();
     this.faults.start();
@@ -260,6 +267,7 @@ export class Simulation implements World {
     this.workers?.areDone(this.living());
     this.moves?.judge(this.living());
     this.forking?.judge();
+    this.tenants?.judge();
     const history = this.clients.judge();
     const { seed } = this.options;
     const { writes, reads, staleReads, unknown, ...tally } = this.clients.tally;
@@ -279,6 +287,7 @@ export class Simulation implements World {
       indexes: this.indexing.sights,
       forks: this.forking?.sights,
       runs: this.running?.sights,
+      tenants: this.tenants?.sights,
       streams: this.watchers.reduce((sum, { streams }) => sum + streams, 0),
       history,
       moves: this.moves?.completed ?? 0,
@@ -363,6 +372,7 @@ export class Simulation implements World {
     this.moves?.end();
     this.forking?.end();
     this.running?.end();
+    this.tenants?.end();
     this.indexing.end();
     this.traveler?.end();
     this.stranded?.end();
@@ -375,6 +385,7 @@ export class Simulation implements World {
       haveWritten(this.living()) &&
       (this.forking?.isDone ?? true) &&
       (this.running?.isDone ?? true) &&
+      (this.tenants?.isDone ?? true) &&
       (this.stranded?.isDone ?? true) &&
       haveAppliedThrough(decided, this.rules, this.hosts);
     await this.until(hasProgressed, deadlineMs);
@@ -609,6 +620,18 @@ export class Simulation implements World {
       if (host.quarantined !== undefined) this.membership.replace(host);
     } else if (!(error instanceof ProcessKilled) && !isDiskFailure(error)) this.broken(error);
     this.crash(host, { power: random.chance(0.5), downMs: random.between(1, 500) });
+  }
+
+  private makeWatchers(shape: SeededStream, isRegional: boolean): WatchingClient[] {
+    return [
+      this.makeWatcher('watcher 1', OBJECTS, {}),
+      this.makeWatcher('watcher 2', OBJECTS, { prefix: 'a', tags: { by: 'client 1' } }),
+      this.makeWatcher('watcher 3', BATCHES, shape.chance(0.5) ? {} : { type: 'other' }),
+      this.makeWatcher('watcher 4', OBJECTS, { where: LARGE }),
+      ...(isRegional
+        ? ROAMING.map((ns, at) => this.makeWatcher(`watcher of ${ns}`, ns, at === 0 ? {} : { where: LARGE }))
+        : []),
+    ];
   }
 
   private makeWatcher(

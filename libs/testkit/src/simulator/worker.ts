@@ -6,6 +6,7 @@ export interface SeedTask {
   readonly steps: number;
   readonly distant: boolean;
   readonly fullDisks: boolean;
+  readonly tenants: boolean;
 }
 
 export interface SeedResult {
@@ -22,9 +23,10 @@ if (bug !== undefined) plantBug(bug);
 // This loads the product, so it must come after the patches.
 const simulator = import('./simulate.js');
 
-process.on('message', ({ seed, steps, distant, fullDisks }: SeedTask) => {
-  void simulator.then(async ({ simulate, simulateFullDisks }) => {
-    const outcome = await (fullDisks ? simulateFullDisks(seed) : simulate({ seed, steps, bug, distant }));
+process.on('message', ({ seed, steps, distant, fullDisks, tenants }: SeedTask) => {
+  void simulator.then(async ({ simulate, simulateFullDisks, simulateTenants }) => {
+    const run = tenants ? simulateTenants : simulate;
+    const outcome = await (fullDisks ? simulateFullDisks(seed) : run({ seed, steps, bug, distant }));
     const result: SeedResult = outcome.passed
       ? {
           seed,
