@@ -85,6 +85,8 @@ function environmentOf({ divisor, seconds }: StorageSettings): NodeJS.ProcessEnv
   return {
     RAFT_GROUPS: undefined,
     MEMORY_LIMIT_BYTES: `${MEMORY_MIB}MiB`,
+    // Node derives this from the limit of a container.
+    NODE_OPTIONS: `--max-old-space-size=${MEMORY_MIB / 2}`,
     HISTORY_RETENTION_SECONDS: `${seconds}`,
     ERASURE_ROUNDS_PER_DAY: '86400',
     WAL_SEGMENT_BYTES: `${Math.round(SEGMENT_BYTES / divisor)}`,
