@@ -33,7 +33,8 @@ COPY --from=build --chown=10001:10001 /image/data /data
 WORKDIR /app
 USER 10001:10001
 VOLUME /data
-# The Node flags must match those in bin/agentstate.
+# This variable and the Node flags must match those in bin/agentstate.
+ENV GLIBC_TUNABLES=glibc.malloc.arena_max=2:glibc.malloc.mmap_threshold=1048576:glibc.malloc.trim_threshold=2097152
 ENTRYPOINT ["node", "--max-semi-space-size=32", "--heap-growing-percent=300", "/app/bin/agentstate"]
 
 FROM program AS agentstate-cli

@@ -8,7 +8,7 @@ cd "$(dirname "$0")/../.."
 # Prints the files with this extension, or without one and with this interpreter, including those not committed yet.
 files() {
   local extension=$1 interpreter=$2 file
-  # Only the first line of bin/agentstate is shell.
+  # Only the first lines of bin/agentstate are shell.
   git ls-files --cached --others --exclude-standard ':!bin/agentstate' | grep -vxFf tools/lint/unlinted.txt | while read -r file; do
     if [ ! -f "$file" ] || [ -L "$file" ]; then continue; fi
     case ${file##*/} in

@@ -25,6 +25,13 @@ test.each([
   expect(flagsOf(file, line)).toEqual(flags);
 });
 
+test.each(['bin/installed.cjs', 'Dockerfile'])('%s configures the allocator like bin/agentstate', (file) => {
+  const tunablesOf = (name: string) =>
+    readFileSync(path.join(ROOT, name), 'utf8').match(/glibc\.[\w.]+=\d+/g);
+  expect(tunablesOf(file)).not.toBeNull();
+  expect(tunablesOf(file)).toEqual(tunablesOf('bin/agentstate'));
+});
+
 test('the image, the wheel, the benchmarks and the README use the Node of .nvmrc', () => {
   const read = (file: string) => readFileSync(path.join(ROOT, file), 'utf8');
   const major = Number(read('.nvmrc'));
