@@ -24,7 +24,13 @@ function put(id: string, words: string, tags: Tags = {}): void {
 
 function converse(thread: string, words: string): void {
   put(`thread/${thread}/c//~`, words);
-  for (const session of [thread, `${thread}-critic`, `chat/${thread}`, `session/app/user/${thread}`])
+  for (const session of [
+    thread,
+    `${thread}-critic`,
+    `sub${thread}`,
+    `chat/${thread}`,
+    `session/app/user/${thread}`,
+  ])
     for (const rest of ['head', 'log/g/chunk/0']) put(`${session}/${rest}`, words);
   const generated = `project/session-${group.commitSeq}`;
   put(`${generated}/main/head`, words, { run_thread: thread });
@@ -95,10 +101,15 @@ it.each([ADA, { prefix: 'runs/', tags: { thread: 'ada' } }])(
   },
 );
 
+it('gives children ids of the released form', () => {
+  upgrade();
+  for (const id of delegate('ada', 'ada')) expect(id).toMatch(/^[0-9a-f]{32}$/);
+});
+
 it('keeps the ancestors of an erased child', () => {
   upgrade();
   const [, middle] = delegate('ada', 'ada');
-  forgetRuns();
+  expireRuns();
   erase({ prefix: `thread/${middle}/`, runsOf: middle });
   expect(wordsLeft()).toEqual(['ada-1']);
 });

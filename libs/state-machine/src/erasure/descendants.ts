@@ -6,7 +6,7 @@ import type { ChangeRow } from '../rows/change-row';
 import { readLabels } from '../rows/head-row';
 import type { Digest } from '../rows/object-row';
 import { matchesWholeThreads } from '../runs/filters';
-import { ancestorsOf, childIdsIn, childKey, threadDigest } from '../runs/lineage';
+import { childIdsIn, childKey, lineageIn, threadDigest } from '../runs/lineage';
 import { StoredRun } from '../runs/stored-run';
 import type { Marks } from './marks';
 import type { Selector } from './selector';
@@ -91,9 +91,8 @@ export class Descendants {
     const own = threadDigest(this.step.digest, thread);
     if (this.isMarked(`thread ${own}`)) return true;
     const isBeforeRequest = createdSeq <= this.step.erasureId;
-    const hasErasedAncestor = ancestorsOf(thread).some(
-      (ancestor) => (isBeforeRequest && this.roots.has(ancestor)) || this.isMarked(`thread ${ancestor}`),
-    );
+    const root = lineageIn(thread);
+    const hasErasedAncestor = (isBeforeRequest && this.roots.has(root)) || this.isMarked(`thread ${root}`);
     if (hasErasedAncestor) this.mark(`thread ${own}`);
     return hasErasedAncestor;
   }

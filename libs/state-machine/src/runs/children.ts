@@ -44,7 +44,7 @@ export function childId({ commit }: Threads, parent: StoredRun, name: string): s
 /** The lineage is part of the ids of a run's children, so it can't be added while one that 0.3 has started is unfinished. */
 function withLineage({ commit }: Threads, run: StoredRun): StoredRun {
   if (!commit.hasBudget || run.fields.has('lineage') || run.children.length > 0) return run;
-  return run.with({ lineage: lineageBelow(commit.state.digest, run.thread) });
+  return run.with({ lineage: lineageBelow(commit.state.digest, run) });
 }
 
 export function startChild(threads: Threads, run: StoredRun, start: WaitStart & { type: 'child' }): void {

@@ -1,37 +1,40 @@
-// The id of a child, which is also its thread, is `{own}-{parent}-{root}`. The last two parts are its lineage: the digests
-// of its parent's thread and of the thread at the top. Adapters put a thread into the ids of its objects, so an erasure
-// finds them after every run has expired. See docs/adr/0250-lineage.md.
+// The id of a child, which is also its thread, has 32 hex digits. The second half is its lineage: the digest of the thread at
+// the top. Adapters put a thread into the ids of its objects, so an erasure finds them after every run has expired. See
+// docs/adr/0250-lineage.md.
 import { encodeUtf8 } from '#codec';
 import type { Digest } from '../rows/object-row';
+import type { StoredRun } from './stored-run';
 
-const PART_DIGITS = 20;
-const KEY_DIGITS = 32;
-const PART = `[0-9a-f]{${PART_DIGITS}}`;
-const LINEAGE = new RegExp(`^${PART}-${PART}$`);
-const CHILD_ID = new RegExp(`^${PART}-(${PART})-(${PART})$`);
-/** The id of a child of 0.3 is its key. */
-const CHILD_IDS = new RegExp(`${PART}-${PART}-${PART}(?![0-9a-f])|[0-9a-f]{${KEY_DIGITS}}`, 'g');
+const ID_DIGITS = 32;
+const HALF_DIGITS = ID_DIGITS / 2;
+const LINEAGE = new RegExp(`^[0-9a-f]{${HALF_DIGITS}}$`);
+const LONG_HEX = new RegExp(`[0-9a-f]{${ID_DIGITS},}`, 'g');
 
+/** The prefix keeps it apart from the digests that applications put into their own ids. */
 export const threadDigest = (digest: Digest, thread: string): string =>
-  digest(encodeUtf8(thread)).slice(0, PART_DIGITS);
+  digest(encodeUtf8(`lineage\n${thread}`)).slice(0, HALF_DIGITS);
 
 export const childKey = (digest: Digest, parentKey: string, name: string): string =>
-  digest(encodeUtf8(`${parentKey}\nchild\n${name}`)).slice(0, KEY_DIGITS);
+  digest(encodeUtf8(`${parentKey}\nchild\n${name}`)).slice(0, ID_DIGITS);
 
-/** Returns the digests of the parent's thread and of the root thread; none if the thread has no lineage. */
-export const ancestorsOf = (thread: string): readonly string[] => CHILD_ID.exec(thread)?.slice(1) ?? [];
+/** The result matches no thread if the id is not that of a child with a lineage. */
+export const lineageIn = (childId: string): string => childId.slice(HALF_DIGITS);
 
-/** Returns the lineage for the children of a thread's runs. */
-export function lineageBelow(digest: Digest, thread: string): string {
-  const parent = threadDigest(digest, thread);
-  return `${parent}-${ancestorsOf(thread).at(-1) ?? parent}`;
+/** Returns the lineage for the children of a run. A child of 0.3 has its key as its id, and so has none to pass on. */
+export function lineageBelow(digest: Digest, run: StoredRun): string {
+  const hasLineage = run.name('parent') !== undefined && run.id !== run.key;
+  return hasLineage ? lineageIn(run.id) : threadDigest(digest, run.thread);
 }
 
 /** `lineage` is the field of the parent, which a client may have written. */
 export function idOfChild(key: string, lineage: unknown): string {
   const isValid = typeof lineage === 'string' && LINEAGE.test(lineage);
-  return isValid ? `${key.slice(0, PART_DIGITS)}-${lineage}` : key;
+  return isValid ? key.slice(0, HALF_DIGITS) + lineage : key;
 }
 
-/** Returns the parts of a text that have the form of a child's id. */
-export const childIdsIn = (text: string): readonly string[] => text.match(CHILD_IDS) ?? [];
+/** Returns the parts of a text that may be a child's id. Other hex digits may touch one of its ends, as in `sub{id}`. */
+export function childIdsIn(text: string): readonly string[] {
+  return (text.match(LONG_HEX) ?? []).flatMap((hex) =>
+    hex.length === ID_DIGITS ? hex : [hex.slice(0, ID_DIGITS), hex.slice(-ID_DIGITS)],
+  );
+}

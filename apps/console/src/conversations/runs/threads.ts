@@ -57,7 +57,7 @@ export async function runsOfThreads(
 
 /** Returns those of the threads that belong to child runs. A child has its id as its thread. */
 export async function threadsOfChildren(objects: Namespace, names: readonly string[]): Promise<Set<string>> {
-  const ids = [...new Set(names)].filter((name) => /^([0-9a-f]{32}|[0-9a-f-]{62})$/.test(name)).map(runId);
+  const ids = [...new Set(names)].filter((name) => /^[0-9a-f]{32}$/.test(name)).map(runId);
   const runs = runsIn(ids.length > 0 ? await objects.getMany(ids) : []);
   return new Set(runs.flatMap(({ parent, body }) => (parent === undefined ? [] : body.thread)));
 }
