@@ -6,7 +6,7 @@ import { PeerKind } from '../../protocol/peer-kinds';
 import type { SnapshotPart, SnapshotRecord } from './archive';
 import type { NamedSnapshots, SnapshotObserver } from './named-snapshots';
 import type { PartRequest, PartResponse } from './part-messages';
-import { awaitsDigest, isReliable } from './snapshot-gaps';
+import { awaitsDigest, type isReliable } from './snapshot-gaps';
 
 export interface PeerPartsOptions {
   readonly member: MemberId;
@@ -100,18 +100,21 @@ export class PeerParts {
   }
 
   /**
-   * Returns the records as the whole node has them, back to its last reliable one: a part that another shard lacks, or
-   * has not proven, counts as missing.
+   * Returns the records as the whole node has them, back to the last one that suffices: a part of another shard that
+   * doesn't suffice counts as missing.
    */
-  async withShards(records: readonly SnapshotRecord[]): Promise<readonly SnapshotRecord[]> {
+  async withShards(
+    records: readonly SnapshotRecord[],
+    suffices: typeof isReliable,
+  ): Promise<readonly SnapshotRecord[]> {
     const joined = [...records];
-    for (const record of records.filter(isReliable).reverse()) {
+    for (const record of records.filter(suffices).reverse()) {
       const missing: GroupId[] = [];
       for (const group of record.shardGroups ?? []) {
         const shard = this.options.shardWith(group);
         if (shard === undefined) continue;
         const { part } = (await this.ask(shard, record.snapshotId, group)) ?? {};
-        if (!part || !isReliable({ parts: [part] })) missing.push(group);
+        if (!part || !suffices({ parts: [part] })) missing.push(group);
       }
       if (missing.length === 0) break;
       joined[records.indexOf(record)] = { ...record, missing };

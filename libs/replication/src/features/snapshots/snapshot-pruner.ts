@@ -2,7 +2,7 @@ import type { Clock, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
 import type { PeerParts } from './peer-parts';
-import { isReliable } from './snapshot-gaps';
+import { isReliable, isVerified } from './snapshot-gaps';
 import {
   expendableSnapshots,
   expiredSnapshots,
@@ -59,7 +59,8 @@ export class SnapshotPruner {
 
   async deleteExpired(): Promise<void> {
     const { records, policy } = this.options;
-    await this.delete(expiredSnapshots(records(), policy, false), 'newer ones have reached SNAPSHOT_KEEP');
+    const expired = expiredSnapshots(records(), policy, false);
+    await this.delete(expired, 'newer ones have reached SNAPSHOT_KEEP', { suffices: isVerified });
   }
 
   /** Deletes old snapshots if that frees this many bytes, and returns them. An erasure deletes no requested one. */
@@ -78,7 +79,7 @@ export class SnapshotPruner {
       await log.checkSpace();
       const reason =
         log.space() === 'low' ? 'the disk is nearly full' : 'snapshots exceed their share of the disk';
-      if ((await this.delete(this.beyondShare(), reason, 1)).length === 0) return;
+      if ((await this.delete(this.beyondShare(), reason, { most: 1 })).length === 0) return;
     }
   }
 
@@ -93,15 +94,15 @@ export class SnapshotPruner {
     return freeBytes - marginBytes;
   }
 
-  /** Deletes up to `most` of these snapshots, but not the last one that is reliable in all shards. Returns the deleted ones. */
+  /** Deletes up to `most` of these snapshots, but not the last one that suffices in all shards. Returns the deleted ones. */
   private async delete(
     chosen: readonly SnapshotRecord[],
     reason: string,
-    most = Infinity,
+    { most = Infinity, suffices = isReliable } = {},
   ): Promise<readonly SnapshotRecord[]> {
     const { archive, log, records, peerParts, isUploading, isVerifying, observer } = this.options;
     if (chosen.length === 0) return [];
-    const last = (await peerParts.withShards(records())).findLast(isReliable);
+    const last = (await peerParts.withShards(records(), suffices)).findLast(suffices);
     // If each snapshot were deleted during its verification, the last reliable one would stay and grow indefinitely.
     const isSuccessor = (record: SnapshotRecord): boolean =>
       isVerifying(record) && record.createdMs > (last?.createdMs ?? 0);
