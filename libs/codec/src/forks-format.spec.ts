@@ -16,6 +16,7 @@ it.each<[string, ForkStep]>([
   ['06016b016600', key],
   ['06016b016601', { ...key, stores: 'key' }],
   ['06016b016602016101020304050172', { ...key, stores: origin }],
+  ['080169', { action: 'unlink', fork: 'i' }],
   ['07000000020169', { action: 'discard', draft: finish.draft }],
 ])('%s', (stepHex, step) => {
   const command = { kind: 'fork', ns: 'a', step, entries: [] } as const;

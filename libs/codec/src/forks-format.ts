@@ -5,7 +5,16 @@ import { CodecError } from './codec-error';
 import { readStreams, writeStreams } from './streams-format';
 
 /** The codes of FORMAT.md, "Forks". */
-const ForkAction = { link: 1, begin: 2, add: 3, finish: 4, recordingFinish: 5, key: 6, discard: 7 } as const;
+const ForkAction = {
+  link: 1,
+  begin: 2,
+  add: 3,
+  finish: 4,
+  recordingFinish: 5,
+  key: 6,
+  discard: 7,
+  unlink: 8,
+} as const;
 const Stored = { nothing: 0, key: 1, result: 2 } as const;
 
 export function writeFork(writer: ByteWriter, { ns, step, entries }: ForkCommand): void {
@@ -16,7 +25,7 @@ export function writeFork(writer: ByteWriter, { ns, step, entries }: ForkCommand
     writer.u32(step.draft.number);
     writer.string(step.draft.id);
   }
-  if (step.action === 'link') {
+  if (step.action === 'link' || step.action === 'unlink') {
     writer.string(step.fork);
   } else if (step.action === 'begin') {
     writer.string(step.id);
@@ -50,6 +59,7 @@ export function readFork(reader: ByteReader): ForkCommand {
 function readStep(reader: ByteReader): ForkStep {
   const action = reader.u8();
   if (action === ForkAction.link) return { action: 'link', fork: reader.string() };
+  if (action === ForkAction.unlink) return { action: 'unlink', fork: reader.string() };
   if (action === ForkAction.begin) {
     const id = reader.string();
     const source = { ns: reader.string(), seq: reader.varint() };

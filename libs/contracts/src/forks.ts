@@ -15,6 +15,8 @@ export interface ForkCommand {
 export type ForkStep =
   /** Records the name of a fork in its origin, which is the `ns` of this step. */
   | { readonly action: 'link'; readonly fork: string }
+  /** Deletes that record, because the fork has been removed. */
+  | { readonly action: 'unlink'; readonly fork: string }
   | {
       readonly action: 'begin';
       readonly id: string;

@@ -116,8 +116,9 @@ const COMMAND_RULES: CommandRules = {
   },
   runs: { level: levelOfRuns, grows: growsRuns, needs: 'ownership', sender: 'client' },
   fork: {
-    level: ({ step }) => (step.action === 'discard' ? DISCARD_LEVEL : FORKS_LEVEL),
-    grows: ({ step }) => step.action !== 'discard',
+    level: ({ step }) =>
+      step.action === 'discard' || step.action === 'unlink' ? DISCARD_LEVEL : FORKS_LEVEL,
+    grows: ({ step }) => step.action !== 'discard' && step.action !== 'unlink',
     needs: 'ownership',
     sender: 'client',
     fit: fitFork,

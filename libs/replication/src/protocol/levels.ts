@@ -57,7 +57,7 @@ export const REWINDS_LEVEL = 10;
 export const PATTERNS_LEVEL = 10;
 /** Namespaces with different retentions share a group. Older leaders would compact all by that of the group. */
 export const OWN_RETENTION_LEVEL = 10;
-/** A failed fork discards its draft. */
+/** A failed fork discards its draft, and a removed one its link. */
 export const DISCARD_LEVEL = 10;
 /** Claims of runs have listeners, and a waiting run can keep its lease. */
 export const STAYS_LEVEL = 10;

@@ -4,7 +4,7 @@ import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { storeDraft } from '../forks/drafts';
 import { forgetNamespace } from '../retention/empty-namespaces';
 import { encodeRow, type Erasure, erasureKey, readPendingErasure } from '../rows/erasure-rows';
-import { readLinksOf } from '../rows/fork-rows';
+import { readLinksOf, readOrigin } from '../rows/fork-rows';
 import { unchanged } from '../rows/rejection';
 import { Table } from '../store/format';
 
@@ -60,6 +60,7 @@ function begin(state: BatchState, { ns: name, provenance }: RemovalCommand, tsMs
     isRemoval: true,
     isUncounted: true,
     forks: forks.map((fork) => fork.ns),
+    origin: removed && readOrigin(rows, removed.number)?.source.ns,
     phase: 'marks',
     from: '',
     since: 0,

@@ -41,6 +41,14 @@ export function applyFork(
       if (!rows.get(key)) rows.put(key, encodeForkRow(0));
       return done(state);
     }
+    case 'unlink': {
+      const origin = state.namespace(ns);
+      if (origin) {
+        rows.delete(linkKey(origin.number, step.fork));
+        state.noteEmptied(origin.number);
+      }
+      return done(state);
+    }
     case 'begin': {
       const { id, source, indexes } = step;
       const copied = { objects: 0, streams: 0, bytes: 0 };

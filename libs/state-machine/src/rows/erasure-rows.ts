@@ -23,6 +23,8 @@ export const PHASES = ['objects', 'versions', 'streams', 'records', 'marks', 'fi
 export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'startedMs' | 'forks'> {
   /** Set if it erases the whole namespace. It then has no filter, and begins in the phase `marks`. */
   readonly isRemoval?: true | undefined;
+  /** In the removal of a fork: the namespace that links to it. */
+  readonly origin?: string | undefined;
   /** The result of a removal whose round is complete. The row stays until the settings are deleted. */
   receipt?: Pick<ErasureStatus, 'nodes' | 'completedMs'> | undefined;
   /** The ids at which the searches for other erasures that need the marks continue. */

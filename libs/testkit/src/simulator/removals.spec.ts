@@ -37,3 +37,21 @@ test(`a removal survives crashes, and its name continues above all positions (se
   const { movingTo } = await cluster.response(node().engine.namespaces.set(NS, ELSEWHERE));
   expect([movingTo, (await write()).kind]).toEqual([undefined, 'done']);
 }, 120_000);
+
+test('the receipt of an origin omits a removed fork, whose name another tenant may have', async () => {
+  const cluster = new QuietCluster(SEED, undefined, undefined, { traits: [] });
+  await cluster.until('leader', () => cluster.leader !== undefined);
+  const pass = (ms: number) =>
+    cluster.response(new Promise<void>((resolve) => cluster.run.scheduler.after(ms, 'test', resolve)));
+  await pass(1_000);
+  const { engine } = cluster.up[0]!.node!;
+  for (const to of ['kept', 'removed']) {
+    const request = { ns: NS, to, client: '', authorizeDeletion: () => undefined };
+    await cluster.response(engine.forks.fork(request, { timeoutMs: 5_000 }));
+  }
+  await cluster.response(engine.removals.start('removed'));
+  while (await cluster.response(engine.removals.isInProgress('removed'))) await pass(200);
+  await cluster.response(engine.removals.start(NS));
+  while (await cluster.response(engine.removals.isInProgress(NS))) await pass(200);
+  expect(await cluster.response(engine.removals.get(NS))).toMatchObject({ forks: ['kept'] });
+}, 120_000);

@@ -6,7 +6,7 @@ import {
   RESERVED_NAMESPACE_PREFIX,
   StateError,
 } from '#contracts';
-import { evaluateRead, readRemovalReceipt } from '#state-machine';
+import { evaluateRead, readNamespace, readPendingErasure, readRemovalReceipt } from '#state-machine';
 import { parseStored } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
 import { isMoved, noLeader } from '../../errors';
@@ -84,7 +84,10 @@ export class Removals implements RemovalOperations {
     await replica.readLinearizable(() => undefined, clock.monotonicMs() + TIMEOUT_MS);
     const receipt = readRemovalReceipt(replica.store, ns);
     if (receipt === undefined) return;
-    if (this.storedReceipt(ns)?.id !== receipt.id) await this.storeReceipt(ns, receipt);
+    if (this.storedReceipt(ns)?.id !== receipt.id) {
+      await this.unlinkFromOrigin(replica, ns, receipt.id);
+      await this.storeReceipt(ns, receipt);
+    }
     if (directory.namespaces.get(ns)?.dropped === false) await this.namespaces.remove(ns);
     const document = directory.namespaces.get(ns);
     if (document !== undefined) {
@@ -96,6 +99,19 @@ export class Removals implements RemovalOperations {
     }
     const command = { kind: 'removal', ns, ends: receipt.id } as const;
     await replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + TIMEOUT_MS });
+  }
+
+  /** Otherwise the receipts of the origin would name the next tenant of this name as a fork. */
+  private async unlinkFromOrigin({ store }: Replica, fork: string, id: number): Promise<void> {
+    const ns = readPendingErasure(store, readNamespace(store, fork)?.number ?? 0, id)?.origin;
+    if (ns === undefined) return;
+    const command = { kind: 'fork', ns, step: { action: 'unlink', fork }, entries: [] } as const;
+    const outcome = await this.inGroupOf(ns, (group) =>
+      this.context.forwarding.submit(group, command, TIMEOUT_MS),
+    );
+    // An origin that is being removed refuses with `conflict`, and has no links.
+    if (outcome.kind === 'rejected' && outcome.code !== 'conflict')
+      throw new StateError(outcome.code, outcome.detail, outcome.extras);
   }
 
   private async readPending(
