@@ -3,6 +3,7 @@
 import { decodeUtf8 } from '#codec';
 import { RUN_IDS, RUN_TYPES, type Tags } from '#contracts';
 import type { ChangeRow } from '../rows/change-row';
+import { conversationOf } from '../rows/conversations';
 import { readLabels } from '../rows/head-row';
 import type { Digest } from '../rows/object-row';
 import { matchesWholeThreads } from '../runs/filters';
@@ -11,10 +12,6 @@ import { StoredRun } from '../runs/stored-run';
 import type { Marks } from './marks';
 import type { Selector } from './selector';
 
-/** Each captures the name of a conversation. See the FORMAT.md of the LangGraph adapter, and that of the session log. */
-const LANGGRAPH_ID = /^(thread\/[^/]+)\/(?:[cvx]\/|r$)/;
-const SESSION_ID =
-  /^(.+?)\/(?:main\/|sub-[^/]+\/)?(?:head$|renewal$|log\/[^/]+\/(?:chunk|part|attachment|operation)\/)/;
 const EVENTS_ID = /^runs\/events\/([0-9a-f]{32})$/;
 /** The work of a digest, and of reading its mark. */
 const LOOKUP_BYTES = 512;
@@ -66,7 +63,7 @@ export class Descendants {
     if (this.roots.size === 0 && !this.hasMarks) return false;
     const isErased = (thread: string): boolean => this.includesThread(thread, createdSeq);
     if (id.startsWith(RUN_IDS.all)) return childIdsIn(tags['thread'] ?? '').some(isErased);
-    const conversation = (LANGGRAPH_ID.exec(id) ?? SESSION_ID.exec(id))?.[1];
+    const conversation = conversationOf(id);
     if (conversation === undefined) return false;
     if (childIdsIn(conversation).some(isErased) || this.isMarked(`session ${conversation}`)) return true;
     // The Claude Agent SDK generates the ids of its sessions, so their head names the thread.

@@ -2,6 +2,7 @@ import { decodeUtf8 } from '#codec';
 import { RUN_IDS, RUN_TYPES } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
 import type { ChangeRow } from '../rows/change-row';
+import { STREAM_MARKER_TYPE } from '../rows/conversations';
 import { readLabels } from '../rows/head-row';
 import { hasRunRules } from '../rows/rules-row';
 import type { StateReader } from '../store/state-reader';
@@ -17,7 +18,7 @@ export function ownedStream(rows: StateReader, owner: Pick<ChangeRow, 'id' | 'la
   // A copy of a run under another id must not take the events of the original with it.
   if (type === RUN_TYPES.run)
     return decodeUtf8(owner.id).startsWith(RUN_IDS.run) || !hasRunRules(rows) ? tags['events'] : undefined;
-  return type === 'langgraph.stream' ? decodeUtf8(owner.id).split('/').at(-1) : undefined;
+  return type === STREAM_MARKER_TYPE ? decodeUtf8(owner.id).split('/').at(-1) : undefined;
 }
 
 /** Deletes the stream that an object owns, like an expiry. Returns whether there was one. */

@@ -18,8 +18,9 @@ import { encodeRewind, type Rewind, rewindKey, rewindOf } from '../rows/rewind-r
 import { Rules } from '../rows/rules-row';
 import type { CommitContext } from '../runs/runs-commit';
 import type { Steps } from '../store/steps';
+import type { RewindContext } from './context';
 import { extendPlan, hasPlanRows, takePlanned } from './plan';
-import { type RewindContext, writeReversals } from './reversal';
+import { writeReversals } from './reversal';
 import { stopRuns } from './stopped-runs';
 
 export function applyRewind(state: BatchState, command: RewindCommand, tsMs: number): Applied {

@@ -17,7 +17,8 @@ import {
 import type { KeyRange } from '../store/state-reader';
 import type { Steps } from '../store/steps';
 import { inPages } from '../store/pages';
-import { reversalOf, type RewindContext, storedBytes } from './reversal';
+import type { RewindContext } from './context';
+import { reversalOf, storedBytes } from './reversal';
 
 /** The work of examining one change or row of the plan, beyond that of its rows. Fixed, because logs are replayed. */
 const CHANGE_BYTES = 1_024;

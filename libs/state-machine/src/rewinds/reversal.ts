@@ -1,23 +1,20 @@
 // Returns objects to their versions at the moment of a rewind, by ordinary writes.
 import { decodeUtf8, encodeCommand, viewCommand, type WriteView } from '#codec';
 import type { ChangeBatch, Operation, PutOperation } from '#contracts';
-import type { OpenNamespace } from '../batch/batch-state';
 import { hasSameContent } from '../history/object-content';
 import { versionOf } from '../history/read-history';
 import { applyWrite } from '../objects/apply-write';
 import { readVersion } from '../query/matches';
 import { ChangeRow } from '../rows/change-row';
+import { STREAM_MARKER_TYPE } from '../rows/conversations';
 import { HeadRow, readLabels } from '../rows/head-row';
 import { countLabelRows } from '../rows/label-rows';
-import type { ChangePosition, Rewind } from '../rows/rewind-rows';
-import type { CommitContext } from '../runs/runs-commit';
+import type { ChangePosition } from '../rows/rewind-rows';
 import { changeKey, headKey } from '../store/keys';
 import { ROW_BYTES, type Steps } from '../store/steps';
-
-export interface RewindContext extends CommitContext {
-  readonly ns: OpenNamespace;
-  readonly rewind: Rewind;
-}
+import type { RewindContext } from './context';
+import { restoredExpiry } from './restored-expiry';
+import { type TrailingFields, trailingFields } from './trailing-fields';
 
 /** The change that a rewind makes to one object. */
 interface Reversal {
@@ -30,40 +27,27 @@ interface Reversal {
   readonly hasExpired?: boolean;
 }
 
-/** The fields behind the body in the JSON of a version. */
-interface TrailingFields {
-  readonly parents: readonly string[];
-  readonly ttl_seconds?: number;
-  readonly not_before?: string;
-  readonly attempts?: number;
-  readonly created_at?: string;
-  readonly merge_order?: number;
-}
-
 /** The work of writing an object, however small it is. Fixed, because logs are replayed. */
 const WRITE_BYTES = 2_048;
 
 /** `first` is the object's first change after the moment, so it has ended the version of that moment. */
-export function reversalOf({ state, ns, tsMs }: RewindContext, first: ChangeRow): Reversal {
+export function reversalOf(context: RewindContext, first: ChangeRow): Reversal {
+  const { state, ns, tsMs } = context;
   const { rows } = state;
   const { id, endedSeq, endedOperation } = first;
   const headRow = rows.get(headKey(ns.number, id, 0, id.length));
   const head = headRow && new HeadRow(headRow);
   const live = head?.isLive(tsMs) ? readVersion(rows, ns.number, head) : undefined;
   state.spend(live?.jsonBytes ?? 0);
+  // Its stream stays too, and no erasure would find that without it.
+  if (live && readLabels(live.labels).type === STREAM_MARKER_TYPE) return {};
   if (endedSeq === 0) return { effect: live && 'removed', live };
   const past = versionOf(rows, ns.number, endedSeq, endedOperation).row;
   state.spend(past.jsonBytes);
   if (live && hasSameContent(past.json, live.json)) return {};
-  const { expiresAtMs } = live && isRenewalOf(past, live) ? live : past;
+  const expiresAtMs = restoredExpiry(context, past, live);
   if (expiresAtMs !== 0 && expiresAtMs <= tsMs) return { effect: live && 'removed', live, hasExpired: true };
   return { effect: live ? 'changed' : 'added', live, restored: past, expiresAtMs };
-}
-
-/** Renewals stay. Otherwise a rewind would delete the changed objects of an active session, and keep the others. */
-function isRenewalOf(past: ChangeRow, live: ChangeRow): boolean {
-  if (past.expiresAtMs === 0 || past.createdSeq !== live.createdSeq) return false;
-  return trailingFields(past).ttl_seconds === trailingFields(live).ttl_seconds;
 }
 
 /** Estimates the bytes that a reversal adds to the state. Deletions need no room, as on a nearly full disk. */
@@ -132,10 +116,6 @@ function putOf({ id, labels, json, body }: ChangeRow, fields: TrailingFields): P
     ttlSeconds: fields.ttl_seconds,
     notBeforeMs: timeOf(fields.not_before),
   };
-}
-
-function trailingFields({ json, body }: ChangeRow): TrailingFields {
-  return JSON.parse(`{${decodeUtf8(json, body.end + 1)}`) as TrailingFields;
 }
 
 function timeOf(text: string | undefined): number | undefined {

@@ -86,6 +86,26 @@ it('keeps renewals, and brings back nothing that has expired', () => {
   expect(bodies()).toEqual({ renewed: 'good' });
 });
 
+it('lets the deleted parts of a conversation outlive its renewed head, and extends no other object', () => {
+  const [head, part] = ['chat/head', 'chat/log/g/chunk/0'];
+  const minute = { ttlSeconds: 60 };
+  const good = write(...[head, part, 'expired/head', 'code'].map((id) => put(id, 'good', minute)));
+  group.nowMs += 50_000;
+  write(put(head, 'bad', minute), deletion(part), deletion('code'));
+  group.nowMs += 20_000;
+  group.expireDue();
+  rewind(group, NS, good);
+  group.nowMs += 39_000;
+  group.expireDue();
+  expect(bodies()).toEqual({ [head]: 'good', [part]: 'good' });
+});
+
+it("keeps the marker by which an erasure finds a thread's stream", () => {
+  write(put('thread/a/x/photo', 0, { type: 'langgraph.stream' }), put('thread/a/c//~', 0));
+  rewind(group, NS, 0);
+  expect(bodies()).toEqual({ 'thread/a/x/photo': 0 });
+});
+
 it('locks its namespace and keeps its history until the last step', () => {
   const good = writeMany('good');
   writeMany('bad');

@@ -9,7 +9,7 @@ import { Threads } from '../runs/threads';
 import { changeKey, headKey, prefixRange } from '../store/keys';
 import { inPages } from '../store/pages';
 import type { Steps } from '../store/steps';
-import type { RewindContext } from './reversal';
+import type { RewindContext } from './context';
 
 const REASON = 'its namespace was rewound';
 const RUN_PREFIX = encodeUtf8(RUN_IDS.run);
