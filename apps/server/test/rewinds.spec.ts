@@ -33,12 +33,15 @@ it('needs GET, PUT and DELETE, and ADMIN where runs are protected', async () => 
   expect((await post('guarded/rewind', { at_seq: 0 }, operator)).status).toBe(200);
 });
 
-it.each([{}, { at_seq: null }, { at_seq: 1e9 }, { at_seq: 0, at: '2026-01-01T00:00:00Z' }])(
-  'refuses %j',
-  async (json) => {
-    expect((await post('open/rewind', json)).status).toBe(400);
-  },
-);
+it.each([
+  {},
+  { at_seq: null },
+  { at_seq: 1e9 },
+  { at: '2999-01-01T00:00:00Z' },
+  { at_seq: 0, at: '2026-01-01T00:00:00Z' },
+])('refuses %j', async (json) => {
+  expect((await post('open/rewind', json)).status).toBe(400);
+});
 
 it('updates indexes and searches, and reports the changed streams', async () => {
   await test.engine.namespaces.set('shop', { ...NO_SETTINGS, indexes: ['$.text'] });
@@ -64,7 +67,7 @@ it('delays writes and claims, and refuses the initial objects of a watch', async
   const resume = test.holdCommands('rewindStep');
   const rewound = post('busy/rewind', { at_seq: good });
   await until('the lock', () => isRewinding(test.state(), 'busy'));
-  const claimed = post('busy/claim', { prefix: 'a', owner: 'me', ttl: 60 });
+  const claimed = post('busy/claim', { filter: { prefix: 'a' }, owner: 'me', ttl: 60 });
   const written = put('busy', 'b', 'later');
   expect((await test.send('GET', '/v1/busy/watch?initial=true', { token })).status).toBe(503);
   resume();

@@ -2,6 +2,7 @@ import { Controller, Inject } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import type { Engine } from '#replication';
+import { CLOCK_SKEW_SECONDS } from '#tokens';
 import { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import type { HttpRequest } from '../../pipeline';
@@ -41,6 +42,9 @@ export class RewindController {
     refuseConditions(headers, ALL_CONDITIONS, 'does not apply to a rewind');
     const at = momentOf(body);
     if (at === undefined) throw invalidField('at_seq', 'is required unless at is set');
+    // A wrong time zone would stop all runs, and restore nothing.
+    if ('timeMs' in at && at.timeMs > Date.now() + CLOCK_SKEW_SECONDS * 1_000)
+      throw invalidField('at', 'is in the future; check its time zone');
     const idempotency = idempotencyKeyOf(headers, () => Buffer.from(`rewind ${JSON.stringify(at)}`));
     const { report, commitSeq, isReplayed } = await this.engine.rewinds.rewind(
       { ns, at, idempotency, provenance: provenanceOf(request) },
