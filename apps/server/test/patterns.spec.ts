@@ -68,6 +68,13 @@ it('lists, forks and unpins the namespaces of a pinned pattern', async () => {
   expect(await names()).toEqual(['p-early', 'p-fork', 'p-new']);
 }, 60_000);
 
+it('keeps the pin of a tenant if a request omits it', async () => {
+  await configure('k-*', { max_qps: 900 });
+  await configure('k-1', { regions: ['eu'] });
+  expect((await configure('k-1', { max_qps: 800 })).status).toBe(409);
+  expect((await configure('k-1', { regions: null })).status).toBe(200);
+}, 60_000);
+
 it.each(['a**', '*a', 'a*b', '/*'])('rejects the pattern %s', async (name) => {
   expect((await configure(name, {})).status).toBe(400);
 });

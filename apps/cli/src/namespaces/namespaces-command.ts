@@ -276,6 +276,7 @@ function number(field: string, text: string | undefined): Readonly<Record<string
 interface Namespace {
   readonly ns: string;
   readonly regions: readonly string[] | null;
+  readonly effective?: { readonly regions: readonly string[] | null };
   readonly home_region?: string;
   readonly reads?: string;
   readonly runs?: string;
@@ -305,7 +306,7 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
   if (namespaces.length + withDefaults.length === 0) return 'No namespace has settings or objects.\n';
   const rows = namespaces.map((one) => [
     one.ns,
-    `${one.regions?.join(',') ?? 'any'}${one.home_region ? ` (home ${one.home_region})` : ''}`,
+    `${(one.effective ?? one).regions?.join(',') ?? 'any'}${one.home_region ? ` (home ${one.home_region})` : ''}`,
     `${one.replicas}${one.under_replicated ? ' (too few nodes)' : ''}`,
     Object.entries(one.read_replicas)
       .map(([region, count]) => `${region}=${count}`)

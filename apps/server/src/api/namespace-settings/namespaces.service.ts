@@ -56,7 +56,7 @@ export class NamespacesService {
         `must be at most ${maxBodyBytes}, the MAX_BODY_BYTES of this node; to allow larger bodies, raise that on every node first`,
       );
     await this.refuseDuringRemoval(checkName(ns));
-    if (isPattern(ns) && settings.regions === undefined) await this.refuseOmittedPin(ns);
+    if (settings.regions === undefined) await this.refuseOmittedPin(ns);
     return this.responseOf(await this.engine.namespaces.set(checkName(ns), settingsOf(settings)));
   }
 
@@ -78,13 +78,16 @@ export class NamespacesService {
     );
   }
 
-  /** A request that only means to change a limit must not copy all tenants to other regions. */
-  private async refuseOmittedPin(pattern: string): Promise<void> {
-    const regions = (await this.engine.namespaces.get(pattern))?.settings.regions;
-    if (regions === undefined) return;
+  /** A request that only means to change a limit must not copy tenants to other regions. */
+  private async refuseOmittedPin(ns: string): Promise<void> {
+    const { settings, enclosing } = (await this.engine.namespaces.get(ns)) ?? {};
+    const regions = settings?.regions;
+    // Without patterns, released programs remove a pin in this way.
+    if (regions === undefined || (!isPattern(ns) && enclosing === undefined)) return;
+    if (enclosing?.regions?.every((region) => regions.includes(region))) return;
     throw new StateError(
       'conflict',
-      `${pattern} is pinned to ${regions.join(', ')}, and this request would remove the pin. Repeat its regions, or send "regions": null to remove it.`,
+      `${ns} is pinned to ${regions.join(', ')}, and this request would remove the pin. Repeat its regions, or send "regions": null to remove it.`,
     );
   }
 
