@@ -151,3 +151,9 @@ export const NAMESPACE_PATTERN = /^[A-Za-z0-9][A-Za-z0-9._:/~-]{0,254}$/;
 export const RESERVED_NAMESPACE_PREFIX = 'admin://';
 /** The namespace that a token needs for the `ADMIN` operation. */
 export const ADMIN_NAMESPACE = 'admin://global';
+
+/** Whether a namespace has this name, or matches it as a pattern such as `t/eu/*`. No pattern matches a reserved one. */
+export function matchesName(name: string, ns: string): boolean {
+  if (!name.endsWith('*')) return ns === name;
+  return ns.startsWith(name.slice(0, -1)) && !ns.startsWith(RESERVED_NAMESPACE_PREFIX);
+}

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { StateError } from '#contracts';
+import { matchesName, StateError } from '#contracts';
 import type { DerivedData, Engine, NamespaceOperations } from '#replication';
 import { indexTooLarge } from './errors';
 import { FollowedIndex, type FollowerOptions } from './followed-index';
@@ -154,7 +154,7 @@ export class OpenIndexes implements DerivedData {
     for (const index of [...this.indexes.values()]) if (this.hasMoved(index)) this.drop(index);
     try {
       for (const index of [...this.indexes.values()]) {
-        if (!namespaces.includes(index.status.spec.ns)) continue;
+        if (!namespaces.some((name) => matchesName(name, index.status.spec.ns))) continue;
         const isPurged = await index.purge().catch((error: unknown) => {
           if (error instanceof StateError && error.code === 'draining') throw error;
           return false;

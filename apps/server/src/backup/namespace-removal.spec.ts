@@ -210,6 +210,16 @@ describe('the removal of a namespace from a backup', () => {
     },
   );
 
+  test.each([
+    ['e*', ['eu']],
+    ['*', NAMESPACES],
+  ])('removes all namespaces of the pattern %s in one pass', async (pattern, matching) => {
+    await backUp(3, 80);
+    await remove(pattern);
+    const { content } = await expectStates(matching);
+    expect(NAMESPACES.filter((ns) => !content.includes(`secret of ${ns}`))).toEqual(matching);
+  });
+
   test('changes no state until it is complete, and can be repeated after a failure', async () => {
     await backUp(4);
     let puts = 0;

@@ -11,7 +11,7 @@ import {
   type StoredGroup,
 } from '#backup';
 import { ByteWriter, commandNamespace } from '#codec';
-import { EntryKind, type LogEntry, type LogIndex } from '#contracts';
+import { EntryKind, type LogEntry, type LogIndex, matchesName } from '#contracts';
 import { beginState, rollForward, withoutSkipped, type StateStore } from '#replication';
 import { openArchive, partName, readPart, type PartTrailer } from '#snapshots';
 import {
@@ -29,6 +29,7 @@ import { nodeDisk } from '#wal';
 export interface ReplayOptions {
   readonly target: BackupTarget;
   readonly stored: StoredGroup;
+  /** A namespace, or a pattern for all that match it. */
   readonly ns: string;
   /** An empty folder. */
   readonly folder: string;
@@ -50,8 +51,10 @@ const isCommand = ({ kind, data }: LogEntry): boolean => kind === EntryKind.norm
 const namespaceOf = ({ data }: LogEntry): string | undefined =>
   isRecordedRows(data) ? undefined : commandNamespace(data)?.ns;
 
-export const isCommandOf = (entry: LogEntry, ns: string): boolean =>
-  isCommand(entry) && namespaceOf(entry) === ns;
+export function isCommandOf(entry: LogEntry, ns: string): boolean {
+  const owner = isCommand(entry) ? namespaceOf(entry) : undefined;
+  return owner !== undefined && matchesName(ns, owner);
+}
 
 /**
  * Computes a base of a backup and the log after it without one namespace.
@@ -125,7 +128,7 @@ export class Replay {
   async next(entry: LogEntry): Promise<Uint8Array | undefined> {
     const { ns } = this.options;
     const owner = isCommand(entry) ? (namespaceOf(entry) ?? (this.rows.isFound ? ns : undefined)) : undefined;
-    if (owner !== ns) {
+    if (owner === undefined || !matchesName(ns, owner)) {
       if (this.store !== undefined) await this.add(this.store, entry);
       return undefined;
     }

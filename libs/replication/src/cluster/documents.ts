@@ -76,6 +76,8 @@ export interface GroupDocument {
   readonly isHome?: boolean | undefined;
   /** Set while no namespace needs the group, and kept when it ends for that reason. */
   readonly isEmpty?: true | undefined;
+  /** Set once a namespace that it served earlier was removed. No document leads to the data in its backups any more. */
+  readonly hasRemoved?: true | undefined;
 }
 
 export interface Retention {
@@ -120,8 +122,6 @@ export interface NamespaceDocument {
   readonly settings: NamespaceSettings;
   /** Whether its settings were removed: the defaults apply again. */
   readonly dropped: boolean;
-  /** The pin of its patterns when it was last placed. Its earlier groups are scrubbed by that, unless it has its own. */
-  readonly patternPin?: readonly string[] | undefined;
   /** The group that serves it. The generation grows with every move, completed or cancelled. */
   readonly group: GroupId;
   readonly generation: number;
@@ -157,6 +157,19 @@ export interface PatternDocument {
   /** New homes open at this generation, and old ones close at the one before. */
   readonly generation: number;
   readonly change?: HomeChange | undefined;
+  /** Its earlier homes. They may have bytes of namespaces that have neither rows nor a document. */
+  readonly formerHomes?: readonly GroupId[] | undefined;
+  /** Groups outside its own pin whose files may still hold bytes of any name with the prefix. */
+  readonly scrubbing?: readonly PrefixScrubbing[] | undefined;
+  /** For groups outside its own pin, the regions that may still have such bytes. */
+  readonly confined?: NamespaceDocument['confined'];
+  /** The last restore points that its scrubbings have cost. */
+  readonly givenUp?: readonly GivenUp[] | undefined;
+}
+
+export interface PrefixScrubbing extends Pick<Scrubbing, 'group' | 'index'> {
+  /** Set if the group had drafts of such names, which no document leads to. */
+  readonly hadDrafts?: true;
 }
 
 /** The progress of a pattern towards other homes. */
@@ -234,6 +247,7 @@ export function groupBody(group: GroupDocument): string {
     forming,
     home: group.isHome,
     empty: group.isEmpty,
+    has_removed: group.hasRemoved,
   });
 }
 
@@ -252,19 +266,23 @@ export function namespaceBody(document: NamespaceDocument): string {
     cleared,
     confined: document.confined,
     given_up: document.givenUp,
-    pattern_pin: document.patternPin,
   });
 }
 
-export function patternBody({
-  settings,
-  dropped,
-  isPending,
-  homes,
-  generation,
-  change,
-}: PatternDocument): string {
-  return JSON.stringify({ settings, dropped, pending: isPending, homes, generation, change });
+export function patternBody(document: PatternDocument): string {
+  const { settings, dropped, homes, generation, change, scrubbing, confined } = document;
+  return JSON.stringify({
+    settings,
+    dropped,
+    pending: document.isPending,
+    homes,
+    generation,
+    change,
+    former_homes: document.formerHomes,
+    scrubbing,
+    confined,
+    given_up: document.givenUp,
+  });
 }
 
 interface StoredObject {
@@ -307,6 +325,7 @@ export function groupDocument({ id, body }: StoredObject): GroupDocument {
     forming: body['forming'] as boolean,
     isHome: body['home'] as boolean | undefined,
     isEmpty: body['empty'] as true | undefined,
+    hasRemoved: body['has_removed'] as true | undefined,
   };
 }
 
@@ -314,7 +333,6 @@ export function namespaceDocument({ id, body }: StoredObject): NamespaceDocument
   return {
     ns: id,
     settings: settingsOf(body['settings']),
-    patternPin: body['pattern_pin'] as string[] | undefined,
     dropped: body['dropped'] as boolean,
     group: groupId(body['group'] as number),
     generation: body['generation'] as number,
@@ -337,6 +355,10 @@ export function patternDocument({ id, body }: StoredObject): PatternDocument {
     homes: body['homes'] as GroupId[] | undefined,
     generation: body['generation'] as number,
     change: body['change'] as HomeChange | undefined,
+    formerHomes: body['former_homes'] as GroupId[] | undefined,
+    scrubbing: body['scrubbing'] as PrefixScrubbing[] | undefined,
+    confined: body['confined'] as PatternDocument['confined'],
+    givenUp: body['given_up'] as GivenUp[] | undefined,
   };
 }
 

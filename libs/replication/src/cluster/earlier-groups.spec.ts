@@ -2,6 +2,7 @@ import { groupId } from '#contracts';
 import { neverPlaced, NO_SETTINGS, type NamespaceDocument, type NamespaceSettings } from './documents';
 import { expectedMembers } from './expected-members';
 import { confinedToPin, isScrubbedIn, withScrubbing } from './earlier-groups';
+import { Patterns } from './patterns';
 
 const [ANYWHERE, IN_EU, NOW] = [groupId(1), groupId(2), groupId(3)];
 const node = (member: number, region: string) => [
@@ -16,6 +17,7 @@ const cluster = {
   nodes: new Map([node(1, 'eu'), node(2, 'us')] as never),
   groups: new Map([group(ANYWHERE), group(IN_EU, ['eu'])] as never),
   namespaces: new Map(),
+  patterns: new Patterns(),
   homeGroups: 1,
 } as Parameters<typeof withScrubbing>[1];
 

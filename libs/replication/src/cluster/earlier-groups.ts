@@ -1,54 +1,107 @@
 import { type GivenUp, type GroupId, logIndex } from '#contracts';
+import { patternOf } from '../group/prefix-map';
 import type { Directory } from './directory';
-import type { NamespaceDocument, Scrubbing } from './documents';
+import type { NamespaceDocument, NamespaceSettings, Scrubbing } from './documents';
+import { isWithin } from './effective-settings';
 import { hasEnded, wasRetired } from './groups-in-use';
 
 // A group that a namespace has left keeps its bytes in old files, the log, snapshots and backups. These are restore
 // points of other namespaces, too, so they are only rewritten on the nodes and at the time that require it.
 
-type Documents = Pick<Directory, 'groups' | 'nodes' | 'namespaces' | 'homeGroups'>;
+type Documents = Pick<Directory, 'groups' | 'nodes' | 'namespaces' | 'homeGroups' | 'patterns'>;
+
+/** The past of a namespace, or of all names with the prefix `ns`. */
+type Past = Pick<NamespaceDocument, 'ns' | 'visited' | 'confined'>;
+
+export interface NamedScrubbing extends Scrubbing {
+  /** A namespace or a pattern, and its own settings. */
+  readonly ns: string;
+  readonly settings: NamespaceSettings;
+  readonly key: string;
+}
 
 /** Maximum number of lost restore points that a document or a receipt lists. */
 const MOST_GIVEN_UP = 32;
 
-/** Returns the earlier groups of a namespace that still have nodes, or may have backups. */
-export function earlierGroups({ visited }: NamespaceDocument, documents: Documents): readonly GroupId[] {
-  return visited.filter((group) => {
+/** Returns the earlier groups of a namespace that may have its bytes, on their nodes or in backups. */
+export function earlierGroups(past: Past, documents: Documents): readonly GroupId[] {
+  return past.visited.filter((group) => {
     const document = documents.groups.get(group);
-    return document !== undefined && (wasRetired(document) || !hasEnded(document, documents));
+    if (document === undefined || regionsWithBytes(past, group, documents)?.length === 0) return false;
+    return wasRetired(document) || !hasEnded(document, documents);
   });
 }
 
+/** Returns the earlier groups that may have bytes outside of a pin. */
+export function groupsOutside(pin: readonly string[], past: Past, documents: Documents): readonly GroupId[] {
+  const everywhere = [...documents.nodes.values()].flatMap(({ state, region }) =>
+    state === 'removed' ? [] : [region],
+  );
+  return earlierGroups(past, documents).filter(
+    (group) => !isWithin(regionsWithBytes(past, group, documents) ?? everywhere, pin),
+  );
+}
+
 /**
- * Adds the scrubbing of all earlier groups that may have bytes outside of the namespace's pin. An inherited pin doesn't
- * count: any client can cause it, and the copy of a fork is only written after its target has moved.
+ * For a new pin of a namespace: adds the former homes of its patterns, which it has left without a move if it was empty
+ * then. Their leaders check whether they have forgotten the name. A retired group has no leader, and counts as visited.
  */
+export function withFormerHomes<Document extends NamespaceDocument>(
+  document: Document,
+  documents: Documents,
+): Document {
+  const { ns, group, movingTo, erasing, visited } = document;
+  const pin = ownPin(document);
+  if (pin === undefined) return document;
+  const known = [group, movingTo, ...erasing, ...visited];
+  const homes = new Set(documents.patterns.enclosing(ns).flatMap(({ formerHomes = [] }) => formerHomes));
+  const due = groupsOutside(pin, { ns, visited: [...homes] }, documents).filter(
+    (home) => !known.includes(home),
+  );
+  const retired = due.filter((home) => wasRetired(documents.groups.get(home)));
+  return {
+    ...document,
+    erasing: [...erasing, ...due.filter((home) => !retired.includes(home))],
+    visited: [...visited, ...retired],
+  };
+}
+
+/** Adds the scrubbing of all earlier groups that may have bytes outside of the namespace's own pin. */
 export function withScrubbing<Document extends NamespaceDocument>(
   document: Document,
   documents: Documents,
 ): Document {
-  const { settings, erasing, scrubbing, movingTo, patternPin } = document;
-  const pin = settings.inheritedFrom === undefined ? pinOf(document) : patternPin;
+  const { erasing, scrubbing, movingTo } = document;
+  const pin = ownPin(document);
   if (pin === undefined || movingTo !== undefined) return document;
-  const everywhere = [...documents.nodes.values()].flatMap(({ state, region }) =>
-    state === 'removed' ? [] : [region],
-  );
-  const due = earlierGroups(document, documents).filter(
+  const due = groupsOutside(pin, document, documents).filter(
     (group) =>
-      !erasing.includes(group) &&
-      !scrubbing.some((one) => one.group === group && one.keepsBackups !== true) &&
-      (regionsWithBytes(document, group, documents) ?? everywhere).some((region) => !pin.includes(region)),
+      !erasing.includes(group) && !scrubbing.some((one) => one.group === group && one.keepsBackups !== true),
   );
   return { ...document, scrubbing: [...scrubbing, ...due.map((group) => ({ group, index: logIndex(0) }))] };
+}
+
+/** Returns the scrubbings whose entries are chosen. Those of a pattern begin together, so that one base serves all. */
+export function begunScrubbings(
+  directory: Pick<Directory, 'unsettled' | 'patterns'>,
+): readonly NamedScrubbing[] {
+  const isChosen = ({ index }: Scrubbing): boolean => index > 0;
+  const patterns = directory.patterns
+    .scrubbing()
+    .map(({ prefix, settings, scrubbing = [] }) => ({ ns: patternOf(prefix), settings, scrubbing }))
+    .filter(({ scrubbing }) => scrubbing.every(isChosen));
+  return [...directory.unsettled(), ...patterns].flatMap(({ ns, settings, scrubbing }) =>
+    scrubbing.filter(isChosen).map((chosen) => ({ ns, settings, key: scrubbingKey(ns, chosen), ...chosen })),
+  );
 }
 
 /** Whether the nodes of a region take part in a scrubbing. An erasure concerns all, a pin those outside of it. */
 export function isScrubbedIn(
   region: string,
-  document: NamespaceDocument,
+  { settings }: Pick<NamespaceDocument, 'settings'>,
   { keepsBackups }: Scrubbing,
 ): boolean {
-  return keepsBackups === true || pinOf(document)?.includes(region) === false;
+  return keepsBackups === true || settings.regions?.includes(region) === false;
 }
 
 /** Identifies a scrubbing in the status of a node. */
@@ -62,12 +115,10 @@ export function confinedToPin<Document extends NamespaceDocument>(
   group: GroupId,
   documents: Documents,
 ): Document {
-  const pin = pinOf(document);
+  const pin = document.settings.regions;
   const visited = withGroup(document, group);
   if (pin === undefined) return visited;
-  const regions = (regionsWithBytes(document, group, documents) ?? pin).filter((region) =>
-    pin.includes(region),
-  );
+  const regions = intersection(pin, regionsWithBytes(document, group, documents));
   if (regions.length === 0) return withoutGroup(document, group);
   return { ...visited, confined: { ...document.confined, [group]: regions } };
 }
@@ -96,15 +147,29 @@ export function joinGivenUp(all: readonly GivenUp[]): readonly GivenUp[] {
   return [...distinct.values()].slice(-MOST_GIVEN_UP);
 }
 
-function pinOf({ settings, patternPin }: NamespaceDocument): readonly string[] | undefined {
-  return settings.regions ?? patternPin;
+/** Returns the regions of `left` that `right` has too. `undefined` stands for all. */
+export function intersection(
+  left: readonly string[],
+  right: readonly string[] | undefined,
+): readonly string[] {
+  return left.filter((region) => right?.includes(region) ?? true);
+}
+
+/** An inherited pin doesn't count: any client can cause it, and the copy of a fork is only written after its target has moved. */
+function ownPin({ settings }: NamespaceDocument): readonly string[] | undefined {
+  return settings.inheritedFrom === undefined ? settings.regions : undefined;
 }
 
 /** Returns `undefined` for any region. */
-function regionsWithBytes(
-  { confined }: NamespaceDocument,
+export function regionsWithBytes(
+  past: Omit<Past, 'visited'>,
   group: GroupId,
-  { groups }: Documents,
+  { groups, patterns }: Documents,
 ): readonly string[] | undefined {
-  return confined?.[group] ?? groups.get(group)?.regions;
+  let regions = groups.get(group)?.regions;
+  for (const { confined } of [past, ...patterns.enclosing(past.ns)]) {
+    const remaining = confined?.[group];
+    if (remaining !== undefined) regions = intersection(remaining, regions);
+  }
+  return regions;
 }

@@ -18,14 +18,12 @@ export function isServing(
 }
 
 /** Whether a group serves no namespace, and may have rows of a move that is under way or was cancelled. */
-export function isOnlyTarget(
-  group: GroupId,
-  { namespaces, patterns, homeGroups = 1 }: Omit<Documents, 'nodes'>,
-): boolean {
-  if (group === META_GROUP || group <= homeGroups || patterns?.uses(group)) return false;
-  const documents = [...namespaces.values()];
-  if (documents.some((document) => document.group === group)) return false;
-  return documents.some(({ movingTo, erasing }) => movingTo === group || erasing.includes(group));
+export function isOnlyTarget(group: GroupId, directory: Directory): boolean {
+  if (group === META_GROUP || directory.isHome(group) || directory.patterns.uses(group)) return false;
+  const unsettled = [...directory.unsettled()];
+  const arriving = unsettled.filter(({ movingTo }) => movingTo === group).length;
+  if ((directory.documentCounts.get(group) ?? 0) > arriving) return false;
+  return arriving > 0 || unsettled.some(({ erasing }) => erasing.includes(group));
 }
 
 /** Whether a group still has to erase rows or bytes of a namespace that has left it. */
@@ -33,7 +31,8 @@ function hasLeftovers(group: GroupId, documents: Omit<Documents, 'nodes'>): bool
   for (const { erasing, scrubbing } of documents.unsettled?.() ?? documents.namespaces.values()) {
     if (erasing.includes(group) || scrubbing.some((one) => one.group === group)) return true;
   }
-  return false;
+  const patterns = documents.patterns?.scrubbing() ?? [];
+  return patterns.some(({ scrubbing }) => scrubbing?.some((due) => due.group === group));
 }
 
 /** Whether a group neither serves a namespace nor has to erase one. */
@@ -75,6 +74,13 @@ export function wasEnded({ founders }: Pick<GroupDocument, 'founders'>): boolean
 export function isGivenUp(group: GroupId, { groups }: Pick<Directory, 'groups'>): boolean {
   const document = groups.get(group);
   return document !== undefined && wasEnded(document);
+}
+
+/** Whether a group can't erase anything any more: most of its voters were removed, or it was ended. */
+export function cannotErase(group: GroupId, directory: Directory): boolean {
+  const document = directory.groups.get(group);
+  if (document === undefined) return false;
+  return hasLostQuorum(document, directory.nodes) || isAbandoned(document, directory);
 }
 
 /** Whether so many voters of a group were removed that it can never commit again. */

@@ -10,6 +10,7 @@ export class Patterns {
   private documents = new PrefixMap<StoredPattern>();
   private readonly effectiveByPrefix = new Map<string, NamespaceSettings>();
   private readonly pendingPrefixes = new Set<string>();
+  private readonly scrubbingPrefixes = new Set<string>();
   private usedGroups: ReadonlySet<GroupId> | undefined;
   private count = 0;
 
@@ -35,6 +36,18 @@ export class Patterns {
   /** Returns the patterns whose last change has not reached all their namespaces. */
   pending(): readonly StoredPattern[] {
     return [...this.pendingPrefixes].flatMap((prefix) => this.get(prefix) ?? []);
+  }
+
+  /** Returns the patterns whose bytes still have to leave the regions outside their pin. */
+  scrubbing(): readonly StoredPattern[] {
+    return [...this.scrubbingPrefixes].flatMap((prefix) => this.get(prefix) ?? []);
+  }
+
+  /** Returns all patterns that match a name or a prefix, also those whose settings were deleted. */
+  enclosing(name: string): readonly StoredPattern[] {
+    const pattern = this.documents.longest(name);
+    if (pattern === undefined) return [];
+    return pattern.prefix === '' ? [pattern] : [pattern, ...this.enclosing(pattern.prefix.slice(0, -1))];
   }
 
   /** Returns the longest pattern with settings that matches a name or a prefix. */
@@ -86,12 +99,15 @@ export class Patterns {
     this.documents.set(document.prefix, document);
     if (document.isPending) this.pendingPrefixes.add(document.prefix);
     else this.pendingPrefixes.delete(document.prefix);
+    if ((document.scrubbing ?? []).length > 0) this.scrubbingPrefixes.add(document.prefix);
+    else this.scrubbingPrefixes.delete(document.prefix);
     this.changed();
   }
 
   clear(): void {
     this.documents = new PrefixMap();
     this.pendingPrefixes.clear();
+    this.scrubbingPrefixes.clear();
     this.changed();
   }
 

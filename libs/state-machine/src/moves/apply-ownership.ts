@@ -1,7 +1,7 @@
 import type { CommandView } from '#codec';
 import type { Applied, CommitSeq, OwnershipState } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
-import { wasForgotten } from '../rows/forgotten-names';
+import { mayBeForgotten } from '../rows/forgotten-names';
 import { encodeOwnership, readOwnership, ownershipKey, type Ownership } from '../rows/ownerships';
 
 type OwnershipView = Extract<CommandView, { kind: 'ownership' }>;
@@ -48,9 +48,9 @@ export function applyOwnership(state: BatchState, view: OwnershipView): Applied 
   return done(state);
 }
 
-/** The row takes the last position to the next group, and shows the move that old files here have data of the name. */
+/** The row takes the last position to the next group, and shows the move that old files here may have data of the name. */
 function recallForgotten(state: BatchState, ns: string): void {
-  if (state.namespace(ns) === undefined && wasForgotten(state.rows, ns)) state.createNamespace(ns);
+  if (state.namespace(ns) === undefined && mayBeForgotten(state.rows, ns)) state.createNamespace(ns);
 }
 
 /** Whether a group has all rows of a namespace: it was moved in at this generation, or a move away is canceled. */

@@ -3,6 +3,7 @@
 import { ByteReader, ByteWriter } from '#codec';
 import type { CommitSeq } from '#contracts';
 import { Table } from '../store/format';
+import { tableRange } from '../store/keys';
 import type { Overlay } from '../store/overlay';
 import type { StateReader } from '../store/state-reader';
 import { type NamespaceRow, readNamespace } from './namespaces';
@@ -28,8 +29,15 @@ export function forgottenPositions(reader: StateReader, ns: string): Positions {
   return { commitSeq, compactedThrough: commitSeq };
 }
 
-export function wasForgotten(reader: StateReader, ns: string): boolean {
-  return findName(reader, ns).offset !== undefined;
+/** Whether old files may have data of a name without a row. That includes any name that its bucket may have dropped. */
+export function mayBeForgotten(reader: StateReader, ns: string): boolean {
+  const { bucket, offset } = findName(reader, ns);
+  return offset !== undefined || positionAt(bucket, 0) > 0;
+}
+
+export function hasForgottenNames(reader: StateReader): boolean {
+  const [bucket] = reader.scan({ limit: 1, ...tableRange(Table.forgottenNames) });
+  return bucket !== undefined;
 }
 
 /** Replaces the entry of a name. A full bucket drops its oldest entry, and raises its floor to that position. */

@@ -1,4 +1,5 @@
 import { ByteReader, decodeUtf8 } from '#codec';
+import { matchesName } from '#contracts';
 import { NAMESPACE_TABLES, Table } from '../store/format';
 import type { DraftRow } from '../rows/fork-rows';
 import { readCommitKey, readExpiryKey } from '../store/keys';
@@ -15,11 +16,15 @@ const NUMBERED: ReadonlySet<number | undefined> = new Set([
  */
 export class RowsOfNamespace {
   protected readonly names: ReadonlySet<string>;
+  private readonly patterns: readonly string[];
+  /** The names and patterns that have rows. */
   protected readonly found = new Set<string>();
   private readonly numbers = new Map<number, string>();
 
+  /** A pattern among the names stands for all namespaces that match it. */
   constructor(names: string | readonly string[]) {
     this.names = new Set([names].flat());
+    this.patterns = [...this.names].filter((name) => name.endsWith('*'));
   }
 
   /** Whether one of the rows so far belonged to one of the namespaces. */
@@ -31,23 +36,29 @@ export class RowsOfNamespace {
     if (key[0] !== Table.namespaceNames && key[0] !== Table.drafts) return;
     const text = decodeUtf8(value);
     const ns = key[0] === Table.drafts ? (JSON.parse(text) as DraftRow).ns : text;
-    if (!this.names.has(ns)) return;
-    this.numbers.set(new ByteReader(key, 1).u32(), ns);
-    this.found.add(ns);
+    const name = this.nameFor(ns);
+    if (name === undefined) return;
+    this.numbers.set(new ByteReader(key, 1).u32(), name);
+    this.found.add(name);
   }
 
   has(key: Uint8Array): boolean {
     return this.ownerOf(key) !== undefined;
   }
 
-  /** The ownership row doesn't count: it has no data, and decides whether the group serves the name. */
+  /**
+   * Returns the name or the pattern that a row belongs to. The ownership row doesn't count: it has no data, and decides
+   * whether the group serves the name.
+   */
   ownerOf(key: Uint8Array): string | undefined {
-    if (key[0] === Table.namespaces) {
-      const ns = decodeUtf8(key, 1);
-      return this.names.has(ns) ? ns : undefined;
-    }
+    if (key[0] === Table.namespaces) return this.nameFor(decodeUtf8(key, 1));
     if (key[0] === Table.commits) return this.numbers.get(readCommitKey(key).ns);
     if (key[0] === Table.expiryIndex) return this.numbers.get(readExpiryKey(key).ns);
     return NUMBERED.has(key[0]) ? this.numbers.get(new ByteReader(key, 1).u32()) : undefined;
+  }
+
+  /** Patterns come first, because they lose all their rows, while a name may only lose some. */
+  private nameFor(ns: string): string | undefined {
+    return this.patterns.find((pattern) => matchesName(pattern, ns)) ?? (this.names.has(ns) ? ns : undefined);
   }
 }

@@ -148,7 +148,7 @@ const PRODUCT_BUGS = {
   leaveQueues: [['state-machine/src/runs/repair.js', 'yield* continueRepair(threads, owed);', ';']],
   /** The pin of a prefix counts as active while the files of other regions still have its data. */
   activeBeforeErased: [
-    ['replication/src/features/namespaces/namespace-views.js', 'unsettled.some(hasMisplacedCopies)', 'false'],
+    ['replication/src/features/namespaces/namespace-views.js', 'scrubbings.length > 0', 'false'],
   ],
   /** A merge reserves no room on the disks. */
   mergeWithoutRoom: [['replication/src/group/command-rules.js', 'copies: mergeStep,', '']],

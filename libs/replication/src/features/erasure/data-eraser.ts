@@ -17,7 +17,7 @@ import { isMoved } from '../../errors';
 import type { LogStore } from '../../ports';
 import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
-import { isScrubbedIn, scrubbingKey } from '../../cluster/earlier-groups';
+import { begunScrubbings, isScrubbedIn, type NamedScrubbing } from '../../cluster/earlier-groups';
 import type { DerivedData } from './derived-data';
 import { queuePages } from './erasure-queue';
 import { StateRewriter, type StateRewriterOptions } from './state-rewriter';
@@ -34,11 +34,6 @@ export interface DataEraserOptions extends StateRewriterOptions {
   readonly isGivingUp: () => boolean;
   readonly onGivenUp: (givenUp: GivenUp) => void;
   readonly onWarning: (what: string, error: Error) => void;
-}
-
-interface NamedScrubbing extends Scrubbing {
-  readonly ns: string;
-  readonly key: string;
 }
 
 /** The progress of a scrubbing or a round. The work has to wait several times, and must not start again each time. */
@@ -132,22 +127,15 @@ export class DataEraser {
 
   private *dueScrubbings(): Generator<() => Promise<void>> {
     const { directory, driver, region } = this.options;
-    const all = [...directory.unsettled()].flatMap((document) =>
-      document.scrubbing
-        .filter(({ index }) => index > 0)
-        .map((one) => ({
-          ...one,
-          ns: document.ns,
-          key: scrubbingKey(document.ns, one),
-          isOwn: isScrubbedIn(region, document, one),
-        })),
-    );
+    const all = begunScrubbings(directory);
     const keys = new Set(all.map(({ key }) => key));
     for (const key of this.scrubbings.keys()) if (!keys.has(key)) this.scrubbings.delete(key);
     for (const group of new Set(all.map((one) => one.group))) {
       const replica = driver.get(group);
       const ofGroup = all.filter((one) => one.group === group);
-      const open = ofGroup.filter(({ key, isOwn }) => isOwn && this.scrubbings.get(key)?.step !== 'done');
+      const open = ofGroup.filter(
+        (named) => isScrubbedIn(region, named, named) && this.scrubbings.get(named.key)?.step !== 'done',
+      );
       if (open.length === 0 && replica !== undefined) {
         // Leaders of older releases only read these two numbers.
         const to = lastIndexOf(ofGroup);
@@ -177,7 +165,10 @@ export class DataEraser {
 
   private *duePurge(): Generator<() => Promise<boolean>> {
     const { directory, log, isGivingUp } = this.options;
-    const isWaitedFor = directory.unsettled().next().done !== true || this.isConfirming;
+    const isWaitedFor =
+      directory.unsettled().next().done !== true ||
+      directory.patterns.scrubbing().length > 0 ||
+      this.isConfirming;
     if ((log.holdsForgotten || (log.holdsAside && isWaitedFor)) && !isGivingUp()) yield () => log.purge();
   }
 

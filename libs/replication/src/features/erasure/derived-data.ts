@@ -2,7 +2,7 @@
 export interface DerivedData {
   /**
    * Removes from the files all that these namespaces no longer contain, and all of any namespace without a replica on this
-   * node. Resolves with `false` if the node must call it again.
+   * node. A name can be a pattern. Resolves with `false` if the node must call it again.
    */
   purge(namespaces: readonly string[]): Promise<boolean>;
 }

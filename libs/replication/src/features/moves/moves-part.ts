@@ -1,3 +1,4 @@
+import { META_NAMESPACES } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { PeerKind } from '../../protocol/peer-kinds';
@@ -23,6 +24,12 @@ export function movesPart(context: NodeContext, copies: LogCopies): MovesPart {
     cancelMove: (document) => mover.cancel(document),
     requests: { [PeerKind.namespaceRows]: (from, body) => rows.serve(from, body) },
     tick: () => mover.tick(),
-    directoryChanged: () => mover.tick(),
+    directoryChanged: ({ changes }) => {
+      if (changes === undefined || changes.some(({ ns }) => ns === META_NAMESPACES.groups))
+        return mover.tick();
+      for (const { ns, events } of changes)
+        if (ns === META_NAMESPACES.namespaces) for (const { id } of events) mover.advance(id);
+    },
+    stop: () => mover.stop(),
   };
 }

@@ -1,24 +1,15 @@
 import { type Command, type CommandOutcome, type GroupId, logIndex, StateError } from '#contracts';
-import { hasDraft, readNamespace, wasWritten } from '#state-machine';
+import { hasDraft, mayBeForgotten, readNamespace, wasWritten } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
-import {
-  confinedToPin,
-  isScrubbedIn,
-  joinGivenUp,
-  scrubbingKey,
-  withGroup,
-  withoutGroup,
-  withScrubbing,
-} from '../../cluster/earlier-groups';
-import { expectedMembers } from '../../cluster/expected-members';
-import { acceptsNamespaces, hasLostQuorum, isAbandoned, wasRetired } from '../../cluster/groups-in-use';
+import { confinedToPin, withGroup, withoutGroup, withScrubbing } from '../../cluster/earlier-groups';
+import { acceptsNamespaces, cannotErase, wasRetired } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { Replica } from '../../group/replica';
-import type { NodeStatus } from '../../protocol/node-status';
 import type { Arrivals } from './arrivals';
 import { dropRows } from './namespace-copy';
 import { cancelledAt, type OldGroup } from './old-group';
+import { ScrubbingReports, WHOLE_LOG } from './scrubbing-reports';
 
 export interface NamespaceMoverOptions extends NodeContext {
   readonly arrivals: Arrivals;
@@ -26,8 +17,6 @@ export interface NamespaceMoverOptions extends NodeContext {
 }
 
 const STEP_TIMEOUT_MS = 10_000;
-/** The scrubbing of a retired group covers all its entries. A node reports it only after it has deleted its replica. */
-const WHOLE_LOG = logIndex(2 ** 48);
 
 /**
  * Moves namespaces to the groups in their documents. The leader of the new group carries out the move:
@@ -46,29 +35,47 @@ const WHOLE_LOG = logIndex(2 ** 48);
  */
 export class NamespaceMover {
   private readonly busy = new Set<string>();
-  private gathering: Promise<readonly NodeStatus[]> | undefined;
+  private readonly reports: ScrubbingReports;
+  private isStopped = false;
 
-  constructor(private readonly options: NamespaceMoverOptions) {}
+  constructor(private readonly options: NamespaceMoverOptions) {
+    this.reports = new ScrubbingReports(options);
+  }
 
   /** Starts the work that the current documents require of this node. */
   tick(): void {
     this.options.arrivals.tick();
-    for (const document of this.options.directory.unsettled()) {
-      if (this.busy.has(document.ns)) continue;
-      const work = this.workOn(document);
-      if (work === undefined) continue;
-      this.busy.add(document.ns);
-      void work()
-        .catch((error: unknown) => {
-          // Leadership or the document has changed, or a node did not respond: the next step starts from the new state.
-          if (!(error instanceof StateError))
-            this.options.onWarning(
-              'moving a namespace failed; retrying',
-              error instanceof Error ? error : new Error(String(error)),
-            );
-        })
-        .finally(() => this.busy.delete(document.ns));
-    }
+    for (const { ns } of this.options.directory.unsettled()) this.advance(ns);
+  }
+
+  /** Like {@link tick}, for one namespace. */
+  advance(ns: string): void {
+    const { directory, onWarning } = this.options;
+    const document = directory.namespaces.get(ns);
+    if (document === undefined || this.busy.has(ns)) return;
+    const work = this.workOn(document);
+    if (work === undefined) return;
+    this.busy.add(ns);
+    void work()
+      .catch((error: unknown) => {
+        // Leadership or the document has changed, or a node did not respond: the next step starts from the new state.
+        if (!(error instanceof StateError))
+          onWarning(
+            'moving a namespace failed; retrying',
+            error instanceof Error ? error : new Error(String(error)),
+          );
+      })
+      .finally(() => {
+        this.busy.delete(ns);
+        const current = directory.namespaces.get(ns);
+        // A move that has started over waits for the next tick, so that a lasting failure doesn't repeat without a pause.
+        const hasStartedOver = current?.movingTo !== undefined && current.generation !== document.generation;
+        if (current?.version !== document.version && !hasStartedOver && !this.isStopped) this.advance(ns);
+      });
+  }
+
+  stop(): void {
+    this.isStopped = true;
   }
 
   /** See {@link OldGroup.cancel}. */
@@ -102,16 +109,10 @@ export class NamespaceMover {
       return () => this.options.writer.writeNamespace({ ...document, scrubbing: chosen });
     }
     if (!this.options.writer.leads) return undefined;
-    const lost = [...erasing, ...scrubbing.map((one) => one.group)].find((one) => this.isLost(one));
+    const lost = [...erasing, ...scrubbing.map((one) => one.group)].find((one) =>
+      cannotErase(one, this.options.directory),
+    );
     return lost === undefined ? undefined : () => this.abandon(document, lost);
-  }
-
-  /** Whether a group can't erase anything any more: most of its voters were removed, or it was ended. */
-  private isLost(group: GroupId): boolean {
-    const { directory } = this.options;
-    const document = directory.groups.get(group);
-    if (document === undefined) return false;
-    return hasLostQuorum(document, directory.nodes) || isAbandoned(document, directory);
   }
 
   /** Returns this node's replica of a group if it leads the group and has applied all earlier entries. */
@@ -148,9 +149,10 @@ export class NamespaceMover {
   private async erase(document: Versioned<NamespaceDocument>, replica: Replica): Promise<void> {
     const { ns, visited, confined } = document;
     const { group, store } = replica;
-    // Without a recorded state, the move to this group was cancelled before it started.
+    // Without a recorded state, the move to this group was cancelled before it started, or it is a former home.
     const state = replica.ownership.get(ns)?.state;
-    const hasBytes = state === 'loading' || (state !== undefined && wasWritten(store, ns));
+    const hasBytes =
+      state === 'loading' || (state !== undefined && wasWritten(store, ns)) || mayBeForgotten(store, ns);
     // Recorded first, because nothing shows it once the rows are gone.
     if (hasBytes && (!visited.includes(group) || confined?.[group] !== undefined))
       return this.options.writer.writeNamespace(withGroup(document, group));
@@ -174,58 +176,27 @@ export class NamespaceMover {
     replica: Replica | undefined,
   ): Promise<void> {
     const { ns } = document;
-    const { group, index, keepsBackups } = done;
+    const { group, keepsBackups } = done;
     const { directory } = this.options;
     // A restore has brought the rows back.
     if (replica && readNamespace(replica.store, ns) !== undefined && !replica.ownership.mayRead(ns))
       return this.erase(document, replica);
-    const statuses = await this.sharedStatuses();
-    const key = scrubbingKey(ns, done);
-    const hasScrubbed = ({ scrubbed, replicas }: NodeStatus): boolean =>
-      scrubbed === undefined
-        ? replicas.every(
-            (one) => one.group !== group || (keepsBackups ? (one.clearedTo ?? 0) : one.scrubbedTo) >= index,
-          )
-        : key in scrubbed;
-    if (!this.haveAll(statuses, hasScrubbed, (region) => isScrubbedIn(region, document, done))) return;
-    const givenUp = joinGivenUp([
-      ...(document.givenUp ?? []),
-      ...statuses.flatMap(({ scrubbed }) => scrubbed?.[key] ?? []),
-    ]);
+    const result = await this.reports.resultOf(document, done);
+    if (result === undefined) return;
     await this.options.writer.writeNamespace({
       ...(keepsBackups ? document : confinedToPin(document, group, directory)),
       scrubbing: document.scrubbing.filter((one) => one !== done),
-      givenUp: givenUp.length === 0 ? undefined : givenUp,
+      givenUp: result.givenUp,
     });
-  }
-
-  /** Thousands of namespaces of a pattern can wait for their scrubbing. An older status only delays its end. */
-  private sharedStatuses(): Promise<readonly NodeStatus[]> {
-    this.gathering ??= this.options.gather().finally(() => (this.gathering = undefined));
-    return this.gathering;
   }
 
   /** Forgets a group that can't erase anything, once no node has a replica of it. */
   private async abandon(document: Versioned<NamespaceDocument>, group: GroupId): Promise<void> {
-    const statuses = await this.options.gather();
-    if (!this.haveAll(statuses, ({ replicas }) => replicas.every((one) => one.group !== group))) return;
+    if (!(await this.reports.isDeleted(group))) return;
     await this.options.writer.writeNamespace({
       ...(wasRetired(this.options.directory.groups.get(group)) ? document : withoutGroup(document, group)),
       erasing: document.erasing.filter((one) => one !== group),
       scrubbing: document.scrubbing.filter((one) => one.group !== group),
-    });
-  }
-
-  /** Every former member may still have bytes of the namespace, so nodes without a replica count too. */
-  private haveAll(
-    statuses: readonly NodeStatus[],
-    isClean: (status: NodeStatus) => boolean,
-    counts: (region: string) => boolean = () => true,
-  ): boolean {
-    const { nodes } = this.options.directory;
-    return expectedMembers(nodes).every(({ member, region }) => {
-      const status = statuses.find((one) => one.member === member);
-      return !counts(region) || (status?.forgetting === false && isClean(status));
     });
   }
 

@@ -150,7 +150,7 @@ export class HomeChanges {
 }
 
 /** Yields pages of the names with a prefix that have rows in a group. */
-function* storedNames(replica: Replica, prefix: string): Generator<readonly string[]> {
+export function* storedNames(replica: Replica, prefix: string): Generator<readonly string[]> {
   if (readNamespace(replica.store, prefix) !== undefined) yield [prefix];
   for (let after: string | undefined = prefix; after !== undefined;) {
     const names: readonly string[] = namespacesAfter(replica.store, after, NAMES_PER_STEP)

@@ -17,7 +17,7 @@ import {
   type NamespaceSettings,
   NO_SETTINGS,
 } from '../../cluster/documents';
-import { withScrubbing } from '../../cluster/earlier-groups';
+import { withFormerHomes, withScrubbing } from '../../cluster/earlier-groups';
 import { effectiveSettings } from '../../cluster/effective-settings';
 import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times';
 import { cannotBegin, isGivenUp, isServing, wasEnded } from '../../cluster/groups-in-use';
@@ -34,6 +34,7 @@ import type { NamespaceOperations, NamespaceView } from './namespace-operations'
 import { namespaceView, patternView } from './namespace-views';
 import { newGroup } from './new-group';
 import { beyondPatterns, refuseConflictingPins, refuseLiftingPin } from './pattern-rules';
+import { withoutAllowedGroups } from './prefix-scrubbings';
 
 export interface NamespaceAdminOptions extends GroupTimes {
   readonly member: MemberId;
@@ -237,7 +238,8 @@ export class NamespaceAdmin implements NamespaceOperations {
     const lost = patterns.homesOf(prefix)?.find((group) => isGivenUp(group, directory));
     if (lost !== undefined && !isPlacedBy(effective, lost, directory)) throw givenUp(lost);
     const known = patterns.get(prefix) ?? { prefix, generation: 0 };
-    return writer.placePattern({ ...known, settings, dropped, isPending: true }, directory);
+    const pattern = withoutAllowedGroups({ ...known, settings, dropped, isPending: true }, directory);
+    return writer.placePattern(pattern, directory);
   }
 
   /** A first document names the namespace's home, which is uncertain while its pattern changes homes. */
@@ -252,7 +254,7 @@ export class NamespaceAdmin implements NamespaceOperations {
     settings: NamespaceSettings,
     { group, dropped }: { readonly group: GroupId; readonly dropped: boolean },
   ): Promise<NamespaceDocument | Versioned<NamespaceDocument>> {
-    const { namespaces, groups, nodes, patterns } = this.options.directory;
+    const { namespaces, groups, nodes } = this.options.directory;
     if (this.awaitsHome(ns)) {
       const detail = 'The pattern of this namespace is moving to other groups; try again shortly.';
       throw new StateError('not_ready', detail, { retry_after: 1 });
@@ -275,8 +277,12 @@ export class NamespaceAdmin implements NamespaceOperations {
     const isOnItsWay = target !== undefined && target.group !== group && !cannotBegin(target, nodes);
     if (known !== undefined && isOnItsWay) document = await this.leaveTarget(known, target);
     const movingTo = document.group === group ? undefined : group;
-    const patternPin = patterns.settingsOf(ns)?.regions;
-    return withScrubbing({ ...document, settings, dropped, movingTo, patternPin }, this.options.directory);
+    const { directory } = this.options;
+    const placed = { ...document, settings, dropped, movingTo };
+    const keepsPin =
+      document.settings.inheritedFrom === undefined &&
+      document.settings.regions?.join() === settings.regions?.join();
+    return withScrubbing(keepsPin ? placed : withFormerHomes(placed, directory), directory);
   }
 
   /** A namespace that was handed over to a group that has ended since continues to another one, from its old rows. */

@@ -1,6 +1,7 @@
 import type { GroupId } from '#contracts';
 import type { Directory } from '../../cluster/directory';
 import type { NamespaceDocument, PatternDocument } from '../../cluster/documents';
+import { groupsOutside } from '../../cluster/earlier-groups';
 import { isPlacedBy } from '../../cluster/namespace-placement';
 import { overlaps } from '../../cluster/patterns';
 import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
@@ -12,6 +13,9 @@ export function namespaceView(document: NamespaceDocument, directory: Directory)
   const enclosing = directory.patterns.settingsOf(ns);
   const effective = dropped ? enclosing : directory.settingsOf(ns);
   const awaitsMove = enclosing !== undefined && !isPlacedBy(effective, group, directory);
+  const awaitsPattern = directory.patterns
+    .enclosing(ns)
+    .some((pattern) => mayScrub(pattern, document, directory));
   return {
     ns,
     settings,
@@ -20,7 +24,7 @@ export function namespaceView(document: NamespaceDocument, directory: Directory)
     group,
     movingTo,
     isMoving: movingTo !== undefined || awaitsMove,
-    isErasing: erasing.length + scrubbing.length > 0,
+    isErasing: erasing.length + scrubbing.length > 0 || awaitsPattern,
     givenUp: document.givenUp,
     replicas: replicasOf(movingTo ?? group, directory),
   };
@@ -28,7 +32,7 @@ export function namespaceView(document: NamespaceDocument, directory: Directory)
 
 /** Moves within a placement and the erasures of clients don't count: the data obeys the pattern during both. */
 export function patternView(
-  { prefix, settings, change }: PatternDocument,
+  { prefix, settings, change, givenUp }: PatternDocument,
   directory: Directory,
 ): NamespaceView {
   const { patterns } = directory;
@@ -39,6 +43,9 @@ export function patternView(
     !isPlacedBy(directory.settingsOf(ns), holder, directory);
   const hasMisplacedCopies = ({ ns, erasing, scrubbing }: NamespaceDocument): boolean =>
     erasing.some((left) => isMisplaced(ns, left)) || scrubbing.some(({ keepsBackups }) => !keepsBackups);
+  const scrubbings = patterns
+    .scrubbing()
+    .flatMap((other) => (overlaps(other.prefix, prefix) ? (other.scrubbing ?? []) : []));
   return {
     ns: patternOf(prefix),
     settings,
@@ -49,10 +56,22 @@ export function patternView(
     movingTo: change?.to[0],
     isMoving:
       patterns.pending().some((pending) => overlaps(pending.prefix, prefix)) ||
+      scrubbings.some(({ index }) => index === 0) ||
       unsettled.some((document) => isMisplaced(document.ns, document.group)),
-    isErasing: unsettled.some(hasMisplacedCopies),
+    isErasing: scrubbings.length > 0 || unsettled.some(hasMisplacedCopies),
+    givenUp,
     replicas: replicasOf(change?.to[0] ?? group, directory),
   };
+}
+
+/** Whether a pattern still has to erase bytes that one of its namespaces has left outside the pin. */
+function mayScrub(
+  { settings: { regions }, isPending, scrubbing = [] }: PatternDocument,
+  document: NamespaceDocument,
+  directory: Directory,
+): boolean {
+  const isSettled = !isPending && scrubbing.length === 0;
+  return !isSettled && regions !== undefined && groupsOutside(regions, document, directory).length > 0;
 }
 
 function replicasOf(group: GroupId, { groups }: Directory): NamespaceView['replicas'] {

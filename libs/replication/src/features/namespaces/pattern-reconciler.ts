@@ -1,6 +1,7 @@
 import { commitSeq, type GroupId, StateError } from '#contracts';
 import { type NamespaceDocument, NO_SETTINGS } from '../../cluster/documents';
-import { cannotBegin, wasEnded } from '../../cluster/groups-in-use';
+import { type GroupTimes, timeAheadMs } from '../../cluster/group-times';
+import { cannotBegin, isOnlyTarget, isServing, wasEnded } from '../../cluster/groups-in-use';
 import {
   groupsOfPlacement,
   isPlacedBy,
@@ -12,11 +13,13 @@ import type { NodeContext } from '../../cluster/node-context';
 import { overlaps, type StoredPattern } from '../../cluster/patterns';
 import { allowedNodes } from '../../cluster/placement';
 import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
+import type { NamespaceAdmin } from './namespace-admin';
 import { newGroup, type NewGroupOptions } from './new-group';
+import { withScrubbings } from './prefix-scrubbings';
+import { retryLater } from './retry-later';
 
-export interface PatternReconcilerOptions extends NewGroupOptions, Pick<NodeContext, 'writer'> {
-  /** Assigns a namespace a group that fits its effective settings. */
-  readonly placeAgain: (ns: string) => Promise<void>;
+export interface PatternReconcilerOptions extends NewGroupOptions, GroupTimes, Pick<NodeContext, 'writer'> {
+  readonly namespaces: Pick<NamespaceAdmin, 'placeAgain' | 'move'>;
 }
 
 /** A pattern gets one home for each process that may lead it, within these bounds. */
@@ -26,7 +29,7 @@ const CONCURRENT_MOVES = 32;
 
 /**
  * Brings a change of a pattern to its namespaces, on the leader of the meta group. First the pattern gets homes in its
- * placement, for new namespaces. Then the existing ones move.
+ * placement, for new namespaces. Then the existing ones move, and `PrefixScrubbings` erases their old bytes.
  */
 export class PatternReconciler {
   /** The namespaces that remain to be placed, so that a step doesn't read all documents. */
@@ -96,6 +99,7 @@ export class PatternReconciler {
         isPending: true,
         generation: generation + 2,
         homes: keepsHomes ? homes : pattern.homes,
+        formerHomes: [...new Set([...(pattern.formerHomes ?? []), ...(keepsHomes ? [] : homes)])],
         change: { to, closing: keepsHomes ? [] : homes, opening: to, seqFloor: commitSeq(0) },
       },
       directory,
@@ -111,7 +115,7 @@ export class PatternReconciler {
   }
 
   private async placeNamespaces(pattern: StoredPattern): Promise<void> {
-    const { directory, writer, placeAgain } = this.options;
+    const { directory, writer } = this.options;
     const matches = ({ ns }: NamespaceDocument): boolean => ns.startsWith(pattern.prefix);
     let queue = this.queues.get(pattern) ?? [];
     if (queue.length === 0) {
@@ -119,23 +123,59 @@ export class PatternReconciler {
       queue = documents.filter((document) => !this.obeys(document)).map(({ ns }) => ns);
       this.queues.set(pattern, queue);
     }
-    if (queue.length === 0) return writer.writePattern({ ...pattern, isPending: false });
+    if (queue.length === 0)
+      return writer.writePattern({ ...withScrubbings(pattern, directory), isPending: false });
     // A move to an outdated target doesn't count: it may never end.
     const moving = [...directory.unsettled()].filter(
       (document) => document.movingTo !== undefined && matches(document) && this.obeys(document),
     );
     const next = queue.splice(0, Math.max(0, CONCURRENT_MOVES - moving.length));
-    await Promise.all(next.map((ns) => placeAgain(ns).catch(retryLater)));
+    const refused = await Promise.all(next.map((ns) => this.place(ns)));
+    await this.avoidTimeGap(refused.flat());
   }
 
-  private obeys({ ns, group, movingTo = group, patternPin }: NamespaceDocument): boolean {
+  /** Returns the namespace's document if its target was refused. */
+  private async place(ns: string): Promise<NamespaceDocument | []> {
+    const { directory, namespaces } = this.options;
+    try {
+      await namespaces.placeAgain(ns);
+    } catch (error) {
+      if (!(error instanceof StateError)) throw error;
+      if (error.code === 'conflict') return directory.namespaces.get(ns) ?? [];
+    }
+    return [];
+  }
+
+  /**
+   * After the clocks have stepped back, the time of a namespace can differ from that of its new home for hours. It then
+   * moves to a group with its own time, or to an unused one, which adopts that time. One step serves one old group, so
+   * that two different times never meet there.
+   */
+  private async avoidTimeGap(refused: readonly NamespaceDocument[]): Promise<void> {
+    const { directory, writer, namespaces } = this.options;
+    const [first] = refused;
+    const defaults = directory.groups.get(DEFAULT_GROUP);
+    if (first === undefined || defaults === undefined) return;
+    const placement = placementOf(directory.settingsOf(first.ns) ?? NO_SETTINGS, defaults);
+    const candidates = await Promise.all(
+      groupsOfPlacement(placement, directory).map(async ({ group }) => ({
+        group,
+        aheadMs: await timeAheadMs(this.options, group, first.group),
+      })),
+    );
+    if (candidates.every(({ aheadMs }) => aheadMs === 0)) return;
+    let target = candidates.find(({ aheadMs }) => aheadMs === 0);
+    // Such a group gets its time with the first rows.
+    if (target === undefined && candidates.some(({ group }) => isOnlyTarget(group, directory))) return;
+    target ??= candidates.find(({ group, aheadMs }) => aheadMs < 0 && !isServing(group, directory));
+    if (target === undefined) return writer.writeGroup(newGroup(placement, this.options));
+    const to = target.group;
+    const neighbors = refused.filter(({ group }) => group === first.group);
+    await Promise.all(neighbors.map(({ ns }) => namespaces.move(ns, to).catch(retryLater)));
+  }
+
+  private obeys({ ns, group, movingTo = group }: NamespaceDocument): boolean {
     const { directory } = this.options;
-    const hasPin = patternPin?.join() === directory.patterns.settingsOf(ns)?.regions?.join();
-    return hasPin && isPlacedBy(directory.settingsOf(ns), movingTo, directory);
+    return isPlacedBy(directory.settingsOf(ns), movingTo, directory);
   }
-}
-
-/** A pattern or a namespace that has to wait delays no other. */
-function retryLater(error: unknown): void {
-  if (!(error instanceof StateError)) throw error;
 }

@@ -8,6 +8,7 @@ import {
 } from '#contracts';
 import { evaluateRead, readNamespace, readPendingErasure, readRemovalReceipt } from '#state-machine';
 import { parseStored } from '../../cluster/documents';
+import { earlierGroups } from '../../cluster/earlier-groups';
 import type { NodeContext } from '../../cluster/node-context';
 import { isMoved, noLeader } from '../../errors';
 import { refuseUnsupported } from '../../group/command-rules';
@@ -95,6 +96,7 @@ export class Removals implements RemovalOperations {
       const isSettled =
         group === replica.group && movingTo === undefined && erasing.length + scrubbing.length === 0;
       if (!isSettled) return;
+      await this.markGroups(earlierGroups(document, directory));
       if (visited.length > 0) await writer.writeNamespace({ ...document, visited: [], confined: undefined });
     }
     const command = { kind: 'removal', ns, ends: receipt.id } as const;
@@ -112,6 +114,15 @@ export class Removals implements RemovalOperations {
     // An origin that is being removed refuses with `conflict`, and has no links.
     if (outcome.kind === 'rejected' && outcome.code !== 'conflict')
       throw new StateError(outcome.code, outcome.detail, outcome.extras);
+  }
+
+  /** A removal leaves backups as they are, so the later pin of a pattern must still find these groups. */
+  private async markGroups(earlier: readonly GroupId[]): Promise<void> {
+    const { directory, writer } = this.context;
+    for (const group of earlier) {
+      const document = directory.groups.get(group);
+      if (document && !document.hasRemoved) await writer.writeGroup({ ...document, hasRemoved: true });
+    }
   }
 
   private async readPending(

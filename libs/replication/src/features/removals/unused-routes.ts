@@ -2,6 +2,7 @@ import { META_GROUP, type Term } from '#contracts';
 import { hasErasures, readNamespace, readOwnerships } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument } from '../../cluster/documents';
+import { earlierGroups } from '../../cluster/earlier-groups';
 import type { NodeContext } from '../../cluster/node-context';
 import type { Replica } from '../../group/replica';
 import { REMOVALS_LEVEL } from '../../protocol/levels';
@@ -84,7 +85,8 @@ export class UnusedRoutes {
     const { directory } = this.context;
     const document = directory.namespaces.get(ns);
     if (!document?.dropped || document.group !== group || document.movingTo !== undefined) return undefined;
-    const hasLeftovers = document.erasing.length + document.scrubbing.length + document.visited.length > 0;
+    const hasLeftovers =
+      document.erasing.length + document.scrubbing.length + earlierGroups(document, directory).length > 0;
     const isAtHome = directory.homeOf(ns) === group && ownership.isHomeOf(ns);
     return isAtHome && !hasLeftovers ? document : undefined;
   }

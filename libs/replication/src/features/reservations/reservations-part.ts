@@ -1,3 +1,5 @@
+import { matchesName } from '#contracts';
+import { begunScrubbings } from '../../cluster/earlier-groups';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { nodeOf } from '../../cluster/shards';
@@ -44,10 +46,14 @@ async function shortagesOf(
   { directory, routing, gather }: NodeContext,
   ns: string,
 ): Promise<readonly Shortage[]> {
-  const scrubbed = directory.namespaces.get(ns)?.scrubbing.map(({ group }) => group) ?? [];
+  const scrubbed = begunScrubbings(directory)
+    .filter((named) => matchesName(named.ns, ns))
+    .map(({ group }) => group);
   const groups = [routing.groupOf(ns), ...scrubbed];
   const concerns = ({ work, group, ns: waiting }: DiskWait): boolean =>
-    work === 'erasure' ? group === undefined || groups.includes(group) : waiting === ns;
+    work === 'erasure'
+      ? group === undefined || groups.includes(group)
+      : waiting !== undefined && matchesName(ns, waiting);
   return (await gather()).flatMap(({ member, disk }) => {
     const node = nodeOf(directory.nodes.get(member)?.name ?? `member ${member}`);
     return (disk?.waits ?? []).filter(concerns).map((wait) => ({ node, ...wait }));

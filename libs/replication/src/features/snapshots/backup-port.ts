@@ -11,6 +11,6 @@ export interface BackupPort {
   tryToSaveLog(group: GroupId, through: LogIndex): Promise<void>;
   /** Whether a part must not be rewritten or deleted now: it is being uploaded, and the last upload has lost its part. */
   holdsPart(snapshotId: string, group: GroupId): boolean;
-  /** Removes a namespace, as it was in the group up to the entry `before`. Returns whether that is complete. */
+  /** Removes a namespace or all of a pattern from the group up to the entry `before`. Returns whether that is complete. */
   removeNamespace(group: GroupId, ns: string, before: LogIndex): boolean;
 }

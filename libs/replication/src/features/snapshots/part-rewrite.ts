@@ -22,6 +22,7 @@ export interface ErasureSource {
 
 /** Data of one namespace that must leave the named snapshots of this node. */
 export interface Removal {
+  /** With `of: 'namespace'`, it can be a pattern. */
   readonly ns: string;
   /** All its rows, the filters of erasures that were in progress, or the objects of these erasures. */
   readonly of: 'namespace' | 'filters' | ErasureSource;

@@ -16,6 +16,7 @@ class Scheduled {
   hasChanged = true;
   outgrown = 0;
   isAwaited = false;
+  scrubbings = ['first'];
   taken = 0;
   failure: Error | undefined;
   private readonly schedule: SnapshotSchedule;
@@ -32,6 +33,7 @@ class Scheduled {
       wouldFreeDisk: () => false,
       lacksRoom: () => false,
       haveRecovered: () => Promise.resolve(false),
+      scrubbings: () => this.scrubbings,
       isAwaited: () => Promise.resolve(this.isAwaited),
       isResponsible: () => this.isResponsible,
       take: () => this.take(),
@@ -151,6 +153,16 @@ test('a snapshot that an erasure needs is taken at once, then less and less ofte
   scheduled.isAwaited = true;
   await scheduled.pass(61_000);
   expect(scheduled.taken).toBe(7);
+});
+
+test('a snapshot that has completed an erasure does not delay the next one', async () => {
+  const scheduled = new Scheduled(0);
+  scheduled.isAwaited = true;
+  for (const key of ['first', 'second', 'third']) {
+    scheduled.scrubbings = [key];
+    await scheduled.pass(10 * STEP_MS);
+  }
+  expect(scheduled.taken).toBe(3);
 });
 
 test('none is taken for an erasure if another node is responsible', async () => {

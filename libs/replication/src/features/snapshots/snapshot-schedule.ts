@@ -23,6 +23,8 @@ export interface SnapshotScheduleOptions {
   readonly lacksRoom: () => boolean;
   /** Whether the groups that an incomplete snapshot lacks work again. */
   readonly haveRecovered: (gaps: Gaps) => Promise<boolean>;
+  /** Identifies the erasures of moved namespaces that are under way. */
+  readonly scrubbings: () => readonly string[];
   /** Whether a node can't erase a namespace that has moved away until a newer snapshot has completed. */
   readonly isAwaited: () => Promise<boolean>;
   /** Whether this node is responsible: one node takes the snapshots for the whole cluster. */
@@ -63,6 +65,8 @@ export class SnapshotSchedule {
   private nextErasureMs = 0;
   /** Doubles while a snapshot didn't help, so that a node that can't take its part doesn't cause one after another. */
   private erasurePauseMs = RELEASE_MS;
+  /** The scrubbings for which the last base was taken, until one of them completes. */
+  private served: readonly string[] = [];
   private nextRecoveryMs = 0;
   /** Doubles while the snapshots after a recovery are incomplete again. */
   private recoveryPauseMs = RELEASE_MS;
@@ -102,11 +106,13 @@ export class SnapshotSchedule {
     const isForLog = this.isDueToLog();
     const isForErasure = !isForLog && (await this.isDueToErasure());
     if (!isForLog && !isForErasure && !this.isDueByTime()) return this.makeUp();
+    const scrubbings = this.options.scrubbings();
     await take(isForErasure ? 'base' : 'auto');
     if (isForLog) this.notBeforeMs = clock.monotonicMs() + this.pauseForLogMs();
     if (!isForErasure) return;
     this.nextErasureMs = clock.monotonicMs() + this.erasurePauseMs;
     this.erasurePauseMs *= 2;
+    this.served = scrubbings;
   }
 
   private pauseForLogMs(): number {
@@ -137,8 +143,16 @@ export class SnapshotSchedule {
 
   private async isDueToErasure(): Promise<boolean> {
     const { clock, isResponsible, isAwaited } = this.options;
-    if (!isResponsible() || clock.monotonicMs() < this.nextErasureMs) return false;
-    const isDue = this.lacksBase() || (await isAwaited());
+    if (!isResponsible()) return false;
+    const open = new Set(this.options.scrubbings());
+    const hasHelped = this.served.some((key) => !open.has(key));
+    if (hasHelped) {
+      this.served = [];
+      this.erasurePauseMs = RELEASE_MS;
+      this.nextErasureMs = 0;
+    }
+    if (clock.monotonicMs() < this.nextErasureMs) return false;
+    const isDue = this.lacksBase() || (open.size > 0 && (await isAwaited()));
     if (!isDue) this.erasurePauseMs = RELEASE_MS;
     return isDue;
   }

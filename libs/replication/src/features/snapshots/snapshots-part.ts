@@ -1,4 +1,5 @@
 import { type GroupId, type MemberId, META_GROUP, NO_MEMBER } from '#contracts';
+import { begunScrubbings } from '../../cluster/earlier-groups';
 import { isGivenUp } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
@@ -105,12 +106,10 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
     },
     isResponsible: () => isResponsible(context),
     haveRecovered: (gaps) => haveRecovered(context, gaps),
-    isAwaited: async () => {
-      const isErasing = [...directory.unsettled()].some(({ scrubbing }) => scrubbing.length > 0);
-      if (!isErasing) return false;
-      // A node without free space can't take its part.
-      return (await gather()).some((node) => node.awaitsSnapshot === true && node.space === 'ok');
-    },
+    scrubbings: () => begunScrubbings(directory).map(({ key }) => key),
+    // A node without free space can't take its part.
+    isAwaited: async () =>
+      (await gather()).some((node) => node.awaitsSnapshot === true && node.space === 'ok'),
     observer: {
       taken: (result, seconds) => observer.snapshotTaken?.(result, seconds),
       mismatch: (what) => observer.statesDiffer?.(what),

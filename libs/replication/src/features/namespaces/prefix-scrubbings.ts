@@ -1,0 +1,148 @@
+import { type GroupId, logIndex, META_GROUP } from '#contracts';
+import { hasForgottenNames, namesWithDrafts } from '#state-machine';
+import type { Directory } from '../../cluster/directory';
+import type { NamespaceDocument, PatternDocument, PrefixScrubbing } from '../../cluster/documents';
+import { groupsOutside, intersection, regionsWithBytes } from '../../cluster/earlier-groups';
+import { isWithin } from '../../cluster/effective-settings';
+import { cannotErase, wasRetired } from '../../cluster/groups-in-use';
+import type { NodeContext } from '../../cluster/node-context';
+import { overlaps, type StoredPattern } from '../../cluster/patterns';
+import { patternOf } from '../../group/prefix-map';
+import type { Replica } from '../../group/replica';
+import { ScrubbingReports, WHOLE_LOG } from '../moves/scrubbing-reports';
+import { storedNames } from './home-changes';
+import { retryLater } from './retry-later';
+
+const TIMEOUT_MS = 10_000;
+
+/**
+ * Erases all names with a prefix from the files outside the pin of its pattern, in one pass for each group. That includes
+ * namespaces that were emptied before the pin, whose names are unknown.
+ *
+ * 1. Once all namespaces have a target inside the pin, {@link withScrubbings} lists the groups that may have had any.
+ * 2. The leader of each group waits until the last one has left. It then chooses an entry, unless the group never had one.
+ * 3. The `DataEraser` of each node outside the pin rewrites its files, snapshots and backups.
+ * 4. The leader records the regions that may still have bytes.
+ *
+ * Invariant: no name with the prefix enters a group in `scrubbing` or `confined`; see {@link withoutAllowedGroups}.
+ */
+export class PrefixScrubbings {
+  private readonly reports: ScrubbingReports;
+
+  constructor(private readonly context: Pick<NodeContext, 'directory' | 'writer' | 'clock' | 'gather'>) {
+    this.reports = new ScrubbingReports(context);
+  }
+
+  /** Takes the steps that are due in a group that this node leads. The meta group stands in for those that have ended. */
+  async advance(replica: Replica): Promise<void> {
+    const { directory } = this.context;
+    for (const pattern of directory.patterns.scrubbing()) {
+      for (const due of pattern.scrubbing ?? []) {
+        if (!replica.isReadyLeader) return;
+        if (due.group === replica.group) await this.stepInGroup(pattern, due, replica).catch(retryLater);
+        else if (replica.group === META_GROUP && cannotErase(due.group, directory))
+          await this.stepWithoutGroup(pattern, due).catch(retryLater);
+      }
+    }
+  }
+
+  private async stepInGroup(pattern: StoredPattern, due: PrefixScrubbing, replica: Replica): Promise<void> {
+    const { prefix } = pattern;
+    const { group } = due;
+    if (this.isBeingLeft(prefix, group)) return;
+    // A deposed leader may lack the entries that have removed the rows.
+    await replica.readLinearizable(() => undefined, this.context.clock.monotonicMs() + TIMEOUT_MS);
+    const restored = this.withRestoredRows(prefix, replica);
+    if (due.index > 0)
+      return restored ? this.replace(pattern, { group, index: logIndex(0) }) : this.finish(pattern, due);
+    if (restored)
+      return this.context.writer.writeNamespace({ ...restored, erasing: [...restored.erasing, group] });
+    // The draft of an interrupted fork doesn't move, but expires.
+    if ([...namesWithDrafts(replica.store)].some((ns) => ns.startsWith(prefix)))
+      return due.hadDrafts ? undefined : this.replace(pattern, { ...due, hadDrafts: true });
+    if (due.hadDrafts || hasForgottenNames(replica.store) || this.wasVisited(prefix, group))
+      return this.replace(pattern, { group, index: replica.applied });
+    await this.end(pattern, group, []);
+  }
+
+  private async stepWithoutGroup(pattern: StoredPattern, due: PrefixScrubbing): Promise<void> {
+    const { group, index } = due;
+    if (wasRetired(this.context.directory.groups.get(group)))
+      return index > 0 ? this.finish(pattern, due) : this.replace(pattern, { group, index: WHOLE_LOG });
+    if (await this.reports.isDeleted(group)) await this.end(pattern, group, []);
+  }
+
+  private isBeingLeft(prefix: string, left: GroupId): boolean {
+    for (const { ns, group, erasing } of this.context.directory.unsettled())
+      if (ns.startsWith(prefix) && (group === left || erasing.includes(left))) return true;
+    return false;
+  }
+
+  /** Returns a namespace that has left a group, but whose rows a restore has brought back. */
+  private withRestoredRows(prefix: string, replica: Replica): NamespaceDocument | undefined {
+    const [names = []] = storedNames(replica, prefix);
+    return names
+      .filter((ns) => replica.ownership.get(ns)?.state === 'released')
+      .flatMap((ns) => this.context.directory.namespaces.get(ns) ?? [])
+      .find(({ group, movingTo }) => group !== replica.group && movingTo !== replica.group);
+  }
+
+  private wasVisited(prefix: string, group: GroupId): boolean {
+    const { namespaces, groups } = this.context.directory;
+    for (const { ns, visited } of namespaces.values())
+      if (ns.startsWith(prefix) && visited.includes(group)) return true;
+    return groups.get(group)?.hasRemoved === true;
+  }
+
+  private async finish(pattern: StoredPattern, done: PrefixScrubbing): Promise<void> {
+    const { prefix, settings } = pattern;
+    const result = await this.reports.resultOf({ ...pattern, ns: patternOf(prefix) }, done);
+    if (result === undefined) return;
+    const before = regionsWithBytes({ ns: prefix }, done.group, this.context.directory);
+    await this.end({ ...pattern, ...result }, done.group, intersection(settings.regions ?? [], before));
+  }
+
+  private replace(pattern: StoredPattern, next: PrefixScrubbing): Promise<void> {
+    const scrubbing = pattern.scrubbing?.map((due) => (due.group === next.group ? next : due));
+    return this.context.writer.writePattern({ ...pattern, scrubbing });
+  }
+
+  private end(pattern: StoredPattern, group: GroupId, remaining: readonly string[]): Promise<void> {
+    return this.context.writer.writePattern({
+      ...pattern,
+      scrubbing: pattern.scrubbing?.filter((due) => due.group !== group),
+      confined: { ...pattern.confined, [group]: remaining },
+    });
+  }
+}
+
+/** Adds the groups that may have bytes outside the pattern's own pin. Reads all documents. */
+export function withScrubbings(pattern: StoredPattern, directory: Directory): StoredPattern {
+  const { prefix, settings, scrubbing = [] } = pattern;
+  if (settings.regions === undefined) return pattern;
+  const related = [...directory.patterns.values()].filter((other) => overlaps(other.prefix, prefix));
+  const used = new Set(related.flatMap(({ formerHomes = [] }) => formerHomes));
+  for (const { group, hasRemoved } of directory.groups.values()) if (hasRemoved) used.add(group);
+  for (const { ns, group, erasing, visited } of directory.namespaces.values())
+    if (ns.startsWith(prefix)) for (const holder of [group, ...erasing, ...visited]) used.add(holder);
+  for (const { group } of scrubbing) used.delete(group);
+  const due = groupsOutside(settings.regions, { ns: prefix, visited: [...used] }, directory);
+  return { ...pattern, scrubbing: [...scrubbing, ...due.map((group) => ({ group, index: logIndex(0) }))] };
+}
+
+/** For new settings: drops the scrubbings, open or completed, of the groups that may serve the prefix again. */
+export function withoutAllowedGroups<Pattern extends PatternDocument>(
+  pattern: Pattern,
+  { groups }: Directory,
+): Pattern {
+  const isExcluded = (group: GroupId): boolean =>
+    !isWithin(groups.get(group)?.regions, pattern.settings.regions);
+  const confined = Object.entries(pattern.confined ?? {}).filter(([group]) =>
+    isExcluded(Number(group) as GroupId),
+  );
+  return {
+    ...pattern,
+    scrubbing: pattern.scrubbing?.filter(({ group }) => isExcluded(group)),
+    confined: Object.fromEntries(confined),
+  };
+}
