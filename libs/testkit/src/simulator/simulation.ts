@@ -198,9 +198,7 @@ export class Simulation implements World {
     this.makeHosts(shape.chance(0.25) || isRegional ? 5 : 3);
     this.clients = new Clients(this, this.random);
     this.watchers = options.tenants ? [] : this.makeWatchers(shape, isRegional);
-    // After all clocks have stepped back, a move to a new group waits for minutes, and so would a pin.
-    const excluded = options.tenants ? 'allClocksJump' : undefined;
-    const drawn = FAULTS.filter((fault) => shape.chance(0.5) && fault !== excluded);
+    const drawn = FAULTS.filter(() => shape.chance(0.5));
     this.enabled = options.faults ?? (bug && REVEALING_FAULTS[bug]) ?? drawn;
     const faults = this.enabled.length > 0 ? this.enabled : FAULTS;
     this.membership = new Membership({
