@@ -175,6 +175,8 @@ export class Node {
     const { clock, identity } = this.options;
     const isAlone = (): boolean => {
       const { voters } = replica.configuration;
+      // The replica of a group that has ended is deleted during the start.
+      if (this.context.driver.get(replica.group) !== replica) return false;
       return voters.length === 1 && voters[0] === identity.member && !replica.isStalled && !replica.guard;
     };
     if (isAlone()) replica.campaign();

@@ -1,5 +1,5 @@
 /** Goal: a group without namespaces ends, and that costs no restore point, no position and no erasure. */
-import { DEFAULT_GROUP, NO_SETTINGS } from '#replication';
+import { DEFAULT_GROUP, NO_SETTINGS, type Node } from '#replication';
 import { QuietCluster } from './quiet-cluster';
 
 const NS = 'agent://load';
@@ -61,4 +61,25 @@ it('erases a namespace from the backups of an ended group when a pin excludes th
     () => directory.namespaces.get(NS)?.confined?.[group] !== undefined,
   );
   expect(directory.namespaces.get(NS)?.confined?.[group]).toEqual(['eu']);
+}, 60_000);
+
+it('starts a node that deletes a replica during its election, as after the restore of an ended group', async () => {
+  const { cluster, engine } = await start();
+  const { group } = await cluster.response(engine.namespaces.set(NS, { ...NO_SETTINGS, replicas: 1 }));
+  const host = cluster.up.find((candidate) => candidate.leads(group))!;
+  const nodes = Object.getPrototypeOf(host.node) as Node;
+  const leadAlone = nodes['leadAlone'];
+  nodes['leadAlone'] = function (this: Node, replica) {
+    const election = leadAlone.call(this, replica);
+    if (replica.group === group) void this['context'].host.destroy(replica);
+    return election;
+  };
+  try {
+    host.crash(false);
+    host.boot();
+    await cluster.until('start', () => host.isUp);
+    expect(host.leads(group)).toBe(false);
+  } finally {
+    nodes['leadAlone'] = leadAlone;
+  }
 }, 60_000);
