@@ -121,6 +121,10 @@ export class NamedSnapshots {
     return this.gathered.has(snapshotId);
   }
 
+  hasFailed(snapshotId: string): boolean {
+    return this.outcomes.get(snapshotId) === 'failed';
+  }
+
   /** Called while the replica's state is exactly as of the entry that names the snapshot. */
   take(replica: Replica, command: SnapshotCommand): void {
     const gathering = this.gatheringOf(command);
@@ -232,7 +236,7 @@ export class NamedSnapshots {
   /** Returns `undefined` if the snapshot is published or has failed. */
   private gatheringOf(command: SnapshotCommand): Gathering | undefined {
     const { snapshotId } = command;
-    if (this.record(snapshotId) !== undefined || this.outcomes.get(snapshotId) === 'failed') return undefined;
+    if (this.record(snapshotId) !== undefined || this.hasFailed(snapshotId)) return undefined;
     return this.gathered.get(snapshotId) ?? this.begin(command);
   }
 

@@ -68,9 +68,9 @@ export class PeerParts {
     const part = record?.parts.find((one) => one.group === group);
     const isComing =
       this.options.snapshots().isGathering(snapshotId) || (part !== undefined && awaitsDigest(part));
+    const hasEnded = record !== undefined || this.options.snapshots().hasFailed(snapshotId);
     // The peer would take an earlier part for a state that differs from its own.
-    const isMissing =
-      part?.asOfMs !== undefined || part?.isCorrupt === true || record?.missing?.includes(group) === true;
+    const isMissing = part ? part.asOfMs !== undefined || part.isCorrupt === true : hasEnded;
     const answer: PartResponse = isMissing
       ? { part: null, isMissing }
       : { part: part ?? null, ...(isComing && { isComing }) };
