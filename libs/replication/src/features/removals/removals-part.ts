@@ -1,4 +1,4 @@
-import { type Command, type CommandOutcome, StateError } from '#contracts';
+import type { Command, CommandOutcome } from '#contracts';
 import { BEING_REMOVED, isRefusedByRemoval, readNamespace } from '#state-machine';
 import { META_NAMESPACES } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
@@ -7,6 +7,7 @@ import { isPattern } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs } from '../../group/replica-jobs';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
+import { retryLater } from '../namespaces/retry-later';
 import { type RemovalOperations, Removals } from './removals';
 import { UnusedRoutes } from './unused-routes';
 
@@ -39,11 +40,6 @@ export function removalsPart(context: NodeContext, namespaces: NamespaceOperatio
     tick: () => jobs.tick(),
     stop: () => jobs.stop(),
   };
-}
-
-/** One removal that has to wait must not delay the other erasures of its group. */
-function retryLater(error: unknown): void {
-  if (!(error instanceof StateError)) throw error;
 }
 
 /** The state machine would reject these commands too, but their data would be in the log after it was rewritten. */
