@@ -43,7 +43,7 @@ export class RewindController {
     const at = momentOf(body);
     if (at === undefined) throw invalidField('at_seq', 'is required unless at is set');
     // A wrong time zone would stop all runs, and restore nothing.
-    if ('timeMs' in at && at.timeMs > Date.now() + CLOCK_SKEW_SECONDS * 1_000)
+    if ('timeMs' in at && at.timeMs > this.engine.time.nowMs() + CLOCK_SKEW_SECONDS * 1_000)
       throw invalidField('at', 'is in the future; check its time zone');
     const idempotency = idempotencyKeyOf(headers, () => Buffer.from(`rewind ${JSON.stringify(at)}`));
     const { report, commitSeq, isReplayed } = await this.engine.rewinds.rewind(
