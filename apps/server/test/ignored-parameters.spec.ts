@@ -32,7 +32,12 @@ it('every admin route without a body names the parameter, or refuses it', async 
       refusing.push(path);
     }
   }
-  expect(refusing.sort()).toEqual(['/admin/cluster/nodes/{node_id}', '/admin/dump', '/admin/trim-wal']);
+  expect(refusing.sort()).toEqual([
+    '/admin/cluster/nodes/{node_id}',
+    '/admin/dump',
+    '/admin/namespaces/{ns}/removal',
+    '/admin/trim-wal',
+  ]);
 });
 
 it('a request has its usual result, and the log has the names without their values', async () => {

@@ -5,13 +5,15 @@ const MAX_NAMES = 8;
 const MAX_NAME_CHARACTERS = 32;
 
 /**
- * Returns the names of the query parameters that an admin route ignores, if there are any. A route that declares
- * parameters refuses unknown ones. The others can't, because earlier releases accepted such requests.
+ * Returns the names of the query parameters that an admin route ignores, if there are any. A route that has always
+ * had parameters refuses unknown ones. The others can't, because earlier releases accepted such requests.
  */
 export function ignoredParameters({ route, url }: ApiRequest): readonly string[] | undefined {
-  if (!route?.url.startsWith('/admin/') || route.url === '/admin/*' || route.query) return undefined;
+  if (!route?.url.startsWith('/admin/') || route.url === '/admin/*') return undefined;
+  if (route.query && !route.addedParameters) return undefined;
   const question = url.indexOf('?');
-  const names = question === -1 ? [] : [...new URLSearchParams(url.slice(question)).keys()];
+  const given = question === -1 ? [] : [...new URLSearchParams(url.slice(question)).keys()];
+  const names = given.filter((name) => !route.addedParameters?.includes(name));
   if (names.length === 0) return undefined;
   return names
     .slice(0, MAX_NAMES)

@@ -186,9 +186,15 @@ export class Pipeline {
     return this.load.inTurn(request, route, () => pass(this.stagesInTurn, request, route, reply));
   }
 
-  private validation(request: ApiRequest, { query, body }: ServedRoute): Promise<void> | void {
+  private validation(
+    request: ApiRequest,
+    { query, addedParameters, body }: ServedRoute,
+  ): Promise<void> | void {
     const startMs = (request.startMs = performance.now());
-    const parameters = queryParameters(request.url);
+    const given = queryParameters(request.url);
+    const parameters = addedParameters
+      ? Object.fromEntries(Object.entries(given).filter(([name]) => addedParameters.includes(name)))
+      : given;
     request.query = query ? validatorOf(query).readParameters(parameters) : parameters;
     if (body === undefined) return;
     validatorOf(body).read(request.body);

@@ -16,6 +16,8 @@ export interface RouteRules<Body = unknown, Query = unknown> {
   readonly body?: Type<Body>;
   /** Without this class, the handler gets any parameters, as text. */
   readonly query?: Type<Query>;
+  /** The parameters of `query`, if the route was released without any. It then keeps ignoring all others. */
+  readonly addedParameters?: readonly string[];
   /** Accepted media types of the body. Default: JSON, or any type for a raw body. */
   readonly mediaTypes?: readonly string[];
   /** The handler gets the body as bytes. */

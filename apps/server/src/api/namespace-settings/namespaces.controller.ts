@@ -60,6 +60,7 @@ export class NamespacesController {
   @Route('DELETE /admin/namespaces/:ns', {
     capability: 'ADMIN',
     query: DeleteSettingsParameters,
+    addedParameters: ['confirm'],
     summary:
       'Delete the settings of a namespace or a pattern; its data moves to the placement of the enclosing patterns, or the default one',
     status: 204,
