@@ -63,7 +63,7 @@ it('updates indexes and searches, and reports the changed streams', async () => 
 
 it('delays writes and claims, and refuses the initial objects of a watch', async () => {
   const good = await put('busy', 'a', 'good');
-  await put('busy', 'a', 'bad');
+  await test.send('DELETE', '/v1/busy/objects/a', { token });
   const resume = test.holdCommands('rewindStep');
   const rewound = post('busy/rewind', { at_seq: good });
   await until('the lock', () => isRewinding(test.state(), 'busy'));

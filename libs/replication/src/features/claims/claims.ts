@@ -1,5 +1,5 @@
 import type { ClaimRequest, Command, CommandOutcome, GroupId, ObjectVersion } from '#contracts';
-import { type Digest, hasIdempotencyRecord } from '#state-machine';
+import { type Digest, hasIdempotencyRecord, isRewinding } from '#state-machine';
 import { moved } from '../../errors';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
@@ -40,6 +40,8 @@ export class Claims {
       if (limits.signal.aborted) return nothingFrom(replica);
       // The client must wait at the leader that serves the namespace.
       if (!replica.proposals.accepts(ns)) throw moved();
+      // A search would see a part of the rewind. The router repeats the claim.
+      if (isRewinding(replica.reader, ns)) throw moved();
       const waitMs = isRepeated() ? 0 : Math.max(0, endMs - clock.monotonicMs());
       const taken = await this.deskOf(replica).take({ ...request, waitMs }, limits);
       try {
