@@ -1,5 +1,5 @@
 import { stampCommand } from '#codec';
-import { RESERVED_NAMESPACE_PREFIX } from '#contracts';
+import { META_GROUP, RESERVED_NAMESPACE_PREFIX } from '#contracts';
 import { type Digest, readNamespace, type Usage, UsageMeter } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
 import type { Quota } from '../../cluster/documents';
@@ -104,7 +104,9 @@ export class Quotas {
       fullest,
       review: (ns, row) => {
         const exists = row !== undefined || this.options.directory.namespaces.get(ns)?.dropped === false;
-        const quota = exists && replica.ownership.stateOf(ns) === 'owned' ? this.quotaOf(ns) : undefined;
+        // The meta group counts as the owner of every name.
+        const isServed = replica.group !== META_GROUP && replica.ownership.stateOf(ns) === 'owned';
+        const quota = exists && isServed ? this.quotaOf(ns) : undefined;
         if (quota === undefined) return fullest.delete(ns);
         const usage = this.meterOf(replica).read(replica.reader, row);
         if (usage === undefined) reviewAgain(ns);
