@@ -217,8 +217,12 @@ it('audits a fork as a write to its target', async () => {
 it('names forks in the receipt of an erasure, and never replaces a receipt', async () => {
   await write(main, { ada: 1 });
   await main.fork(fork.name);
-  const [{ receipt }] = await Promise.all([main.erase({}, { wait: true }), fork.erase({}, { wait: true })]);
+  const [{ receipt }, ofFork] = await Promise.all([
+    main.erase({}, { wait: true }),
+    fork.erase({}, { wait: true }),
+  ]);
   expect(receipt?.forks).toEqual([fork.name]);
   expect(await fork.history('ada').all()).toEqual([]);
-  await fails(main.fork(fork.name), 'namespace_not_empty');
+  await main.fork(fork.name);
+  expect(await fork.erasure(ofFork.id)).toEqual(ofFork);
 });
