@@ -68,7 +68,7 @@ it('starts a node that deletes a replica during its election, as after the resto
   const { group } = await cluster.response(engine.namespaces.set(NS, { ...NO_SETTINGS, replicas: 1 }));
   const host = cluster.up.find((candidate) => candidate.leads(group))!;
   const nodes = Object.getPrototypeOf(host.node) as Node;
-  const leadAlone = nodes['leadAlone'];
+  const leadAlone = Reflect.get(nodes, 'leadAlone') as Node['leadAlone'];
   nodes['leadAlone'] = function (this: Node, replica) {
     const election = leadAlone.call(this, replica);
     if (replica.group === group) void this['context'].host.destroy(replica);
