@@ -126,6 +126,8 @@ export function encodeReadOutcome(outcome: ReadOutcome): Uint8Array {
     case 'namespaces':
     case 'plan':
     case 'rejected':
+    case 'runCounts':
+    case 'runs':
     case 'streams':
     case 'timeline':
       return pack(MessageKind.readOutcome, outcome, NO_BLOBS);

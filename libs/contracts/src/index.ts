@@ -10,6 +10,7 @@ export * from './claims';
 export * from './log-entry';
 export * from './streams';
 export * from './runs';
+export type * from './run-reads';
 export * from './search';
 export * from './erasures';
 export * from './conditions';

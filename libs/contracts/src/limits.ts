@@ -100,6 +100,8 @@ export const LIMITS = {
   leaseMaxSeconds: 86_400,
   /** Objects per claim, and the longest time that a claim waits for one. Proxies may end idle requests earlier. */
   claimObjects: 100,
+  claimAgents: 64,
+  newsNamespaces: 1_000,
   claimWaitSeconds: 240,
   /** Highest number of claims that an object counts. */
   attempts: 1_000_000_000,
@@ -156,4 +158,14 @@ export const ADMIN_NAMESPACE = 'admin://global';
 export function matchesName(name: string, ns: string): boolean {
   if (!name.endsWith('*')) return ns === name;
   return ns.startsWith(name.slice(0, -1)) && !ns.startsWith(RESERVED_NAMESPACE_PREFIX);
+}
+
+/** An exact namespace, or all whose names begin with `text`. */
+export interface NamespacePattern {
+  readonly text: string;
+  readonly isPrefix: boolean;
+}
+
+export function matchesPattern(ns: string, patterns: readonly NamespacePattern[]): boolean {
+  return patterns.some(({ text, isPrefix }) => (isPrefix ? ns.startsWith(text) : ns === text));
 }

@@ -5,6 +5,8 @@ import type { Lease } from './commands';
 import type { ChangedStreamsRequest, CopyRequest, ForkLink, NamespaceOrigin } from './forks';
 import type { StreamPage, StreamRequest } from './streams';
 import type { ErasureStatus } from './erasures';
+import type { NamespacePattern } from './limits';
+import type { FoundRuns, RunCountsPage, RunCountsRequest, RunsRequest } from './run-reads';
 import type { IdRange, WhereCondition } from './conditions';
 
 /** A read of a replica's state. Plain data, so that it can be sent to other threads and nodes. */
@@ -66,6 +68,8 @@ export type ReadRequest =
       readonly after?: string | undefined;
       readonly limit: number;
     }
+  | RunsRequest
+  | RunCountsRequest
   /** The distinct texts between a prefix and the next delimiter of object ids. */
   | {
       readonly kind: 'segments';
@@ -132,16 +136,6 @@ export interface DifferencesRequest {
   readonly isForMerge?: true;
   /** For a merge: also returns the objects that differ only in their time of expiry. */
   readonly withRenewals?: boolean;
-}
-
-/** An exact namespace, or all whose names begin with `text`. */
-export interface NamespacePattern {
-  readonly text: string;
-  readonly isPrefix: boolean;
-}
-
-export function matchesPattern(ns: string, patterns: readonly NamespacePattern[]): boolean {
-  return patterns.some(({ text, isPrefix }) => (isPrefix ? ns.startsWith(text) : ns === text));
 }
 
 /** A namespace with its number of live objects, and the bytes of their JSON. */
@@ -215,6 +209,8 @@ export type ReadOutcome =
       readonly bytes: number;
       readonly nextCursor?: string;
     }
+  | FoundRuns
+  | RunCountsPage
   | Timeline
   | { readonly kind: 'forks'; readonly forks: readonly ForkLink[] }
   | StreamPage

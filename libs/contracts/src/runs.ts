@@ -27,6 +27,9 @@ export const RUN_TYPES = {
 export const UNFINISHED_STATUSES = ['queued', 'running', 'waiting'] as const;
 export const RUN_STATUSES = [...UNFINISHED_STATUSES, 'done', 'stopped', 'failed'] as const;
 export type RunStatus = (typeof RUN_STATUSES)[number];
+/** In counts, a `queued` run is `paused` while it is delayed, sleeps or waits for children. Stored keys have these indexes. */
+export const RUN_STATES = [...RUN_STATUSES, 'paused'] as const;
+export type RunState = (typeof RUN_STATES)[number];
 
 /**
  * One transition of runs, at one commit position. An outcome without results means that the command has reached its
@@ -72,9 +75,18 @@ export interface WorkerSettings {
   readonly maxAttempts: number;
   readonly retryDelayMs: number;
   readonly agent?: string | undefined;
+  /** Replaces `agent` for a worker of several. `null` stands for the runs without one. */
+  readonly agents?: readonly (string | null)[] | undefined;
   readonly timeoutMs?: number | undefined;
   /** The tag of the outcomes that the worker watches. Only such a worker can keep a waiting handler in memory. */
   readonly listener?: string | undefined;
+}
+
+export function agentsOf({
+  agent,
+  agents,
+}: Pick<WorkerSettings, 'agent' | 'agents'>): readonly (string | null)[] {
+  return agents ?? [agent ?? null];
 }
 
 /** Leases queues that a leader has found free, and starts their first runs. The results are each run and its lease. */
@@ -83,6 +95,8 @@ export interface ClaimRuns extends WorkerSettings {
   readonly owner: string;
   readonly ttlMs: number;
   readonly candidates: readonly ObjectVersion[];
+  /** The namespace's setting, which the leader adds. */
+  readonly maxRunning?: number | undefined;
 }
 
 /** Queues a run again whose claim has not reached its worker. It has no results, and needs no repetition. */
@@ -100,6 +114,8 @@ export interface ReportRuns {
   readonly limitBytes: number;
   /** Set by the leader if the namespace is so far above its quota that events and results are refused. */
   readonly isFull?: true | undefined;
+  /** The namespace's setting, which the leader adds. */
+  readonly maxRunning?: number | undefined;
 }
 
 export interface RunReport {
@@ -187,6 +203,8 @@ export type AttemptEnd =
 export interface ReportResult {
   readonly kind: 'reported';
   readonly isStopping: boolean;
+  /** The run stays idle, because its namespace has reached `max_running`. */
+  readonly isHeldBack?: true;
 }
 
 /** The result is the run's object. */

@@ -29,6 +29,7 @@ import { STEP_BYTES, type Steps, withoutPauses } from './store/steps';
 import { applyStreams, removeStreams } from './streams/apply-streams';
 import { withTrueAuthors } from './runs/answer-authors';
 import { applyRuns } from './runs/apply-runs';
+import { backfillRunIndex } from './runs/index-backfill';
 import { repairRuns } from './runs/repair';
 import { repairWithoutBudget } from './runs/unbudgeted-repair';
 import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
@@ -245,11 +246,18 @@ export class ApplyBatch {
       case 'build':
         return applyBuild(state, view);
       case 'rules':
-        state.beginRules(view.version);
-        return this.withoutEffect();
+        return this.beginRules(view.version, tsMs);
       case 'snapshot':
         return { ...this.withoutEffect(), snapshot: view.command };
     }
+  }
+
+  private beginRules(version: number, tsMs: number): Applied {
+    const { state } = this;
+    const hadIndex = state.indexesRuns;
+    state.beginRules(version);
+    if (state.indexesRuns && !hadIndex) backfillRunIndex(state, tsMs);
+    return this.withoutEffect();
   }
 
   /** A retry completes a short record with its own puts, even if it was proposed without that option. */

@@ -28,6 +28,7 @@ import { chooseAccessPath, countObjects, residualFilters } from './planner/query
 import { readHistory, readPast } from './history/read-history';
 import { readNamespaces } from './listings/read-namespaces';
 import { readSegments } from './listings/read-segments';
+import { readRunCounts, readRuns } from './runs/read-runs';
 import type { StateReader } from './store/state-reader';
 import { withoutPauses } from './store/steps';
 import { readFeed } from './streams/read-feed';
@@ -89,6 +90,10 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return readObjects(reader, request.ns, request.ids);
     case 'namespaces':
       return readNamespaces(reader, request);
+    case 'runs':
+      return readRuns(reader, request);
+    case 'runCounts':
+      return readRunCounts(reader, request);
     case 'segments':
       return readSegments(reader, request);
   }

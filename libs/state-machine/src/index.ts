@@ -33,7 +33,7 @@ export { isReadLocked, isRewinding, waitsForRewinds } from './rewinds/lock';
 export { readRewind, type Rewind, rewindingNamespaces } from './rows/rewind-rows';
 export { hasIdempotencyRecord } from './batch/idempotency';
 export { Table, STATE_FORMAT_VERSION, UnknownStateFormat } from './store/format';
-export { type NamespaceRow, namespacesAfter, readNamespace } from './rows/namespaces';
+export { nameOfNumber, type NamespaceRow, namespacesAfter, readNamespace } from './rows/namespaces';
 export {
   decodeRows,
   exportRows,
@@ -108,6 +108,17 @@ export { matchesWholeThreads, mayMatchRuns } from './runs/filters';
 export { missingRun } from './runs/callers';
 export { countRuns, hasUnfinishedRuns, NO_RUNS, oldestDueMs, type RunCounts } from './runs/census';
 export { readRules, Rules } from './rows/rules-row';
+export {
+  abandonedQueues,
+  candidateOf,
+  countRunning,
+  type FreeQueue,
+  freeQueuesFrom,
+  nextFirstQueue,
+  queueSignals,
+} from './runs/free-queues';
+export { hasRunIndex } from './runs/index-backfill';
+export { NO_AGENT } from './rows/run-index';
 export { jsonOfFields } from './runs/run-fields';
 export { isWorkOfRun } from './runs/work-of-run';
 export { isRunName, resultsOf, StoredRun } from './runs/stored-run';

@@ -20,6 +20,7 @@ import {
 import { countLabelRows, type LabelChange, labelKeys } from '../rows/label-rows';
 import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } from '../rows/namespaces';
 import { readRules, Rules, writeRules } from '../rows/rules-row';
+import { isIdOfRun, RunIndexer } from '../rows/run-index';
 import { Budget } from '../store/budget';
 import { equalBytes } from '../store/key-map';
 import { Overlay } from '../store/overlay';
@@ -94,6 +95,7 @@ export class BatchState {
   /** See {@link noteEmptied}. */
   readonly emptied = new Set<number>();
   private rules: number;
+  private readonly runIndexer: RunIndexer;
   private pausedAtBytes = 0;
   private unindexed: UnindexedChange[] = [];
   private readonly namespaces = new Map<string, OpenNamespace>();
@@ -103,9 +105,16 @@ export class BatchState {
     readonly digest: Digest,
     readonly stepBytes = STEP_BYTES,
   ) {
-    this.rows = new Overlay(reader, this.budget);
+    this.rows = new Overlay(reader, this.budget, (key) => {
+      if (this.indexesRuns) this.runIndexer.note(key);
+    });
+    this.runIndexer = new RunIndexer(this.rows);
     this.counters = { ...readApplied(reader) };
     this.rules = readRules(reader);
+  }
+
+  get indexesRuns(): boolean {
+    return this.rules >= Rules.budget;
   }
 
   /** Gives the next command its budget, if the group has those rules. */
@@ -217,6 +226,7 @@ export class BatchState {
       createdMs,
       notBeforeMs,
       attempts,
+      changedMs: this.indexesRuns && isIdOfRun(id) ? version.shownMs : 0,
       expiresAtMs,
       jsonBytes,
     };
@@ -276,6 +286,7 @@ export class BatchState {
    * With `mayDefer`, it returns the changes of labels instead of writing their rows, if these take more than a step.
    */
   *updateIndexes(mayDefer = false): Steps<readonly LabelChange[] | undefined> {
+    for (const steps = this.runIndexer.update(); !steps.next().done;) if (this.takePause()) yield;
     const changes = this.unindexed;
     if (changes.length === 0) return undefined;
     this.unindexed = [];

@@ -136,6 +136,7 @@ export class SnapshotErasure {
       while (readDraft(this.store, number)?.ns === this.ns) {
         const state = new BatchState(this.store, this.digest);
         sweepDraft(state, number, state.counters.lastTsMs);
+        Array.from(state.updateIndexes(false));
         this.store.write(state.rows.writeSet());
         yield;
       }

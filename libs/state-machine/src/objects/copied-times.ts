@@ -1,13 +1,8 @@
 // The times of a version that an import or a merge copies from another namespace.
-import { decodeUtf8 } from '#codec';
 import { type CopiedVersion, PREVIOUS_TIME } from '#contracts';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { ChangeRow } from '../rows/change-row';
 import { changeKey } from '../store/keys';
-import { parseTime } from './object-rules';
-
-/** The JSON of an object ends with its `ts`, a quote and a brace. */
-const TIME_FROM_END = { start: '1970-01-01T00:00:00.000Z"}'.length, end: '"}'.length } as const;
 
 /**
  * Returns the `ts` of the namespace's last commit; 0 if it has no objects, and `tsMs` if the commit is unknown. Lists by
@@ -19,9 +14,7 @@ export function previousTime({ rows }: BatchState, ns: OpenNamespace, tsMs: numb
   // The last version of a merge has its latest time. A batch can't be scanned in reverse.
   const row = Array.from(rows.scan(range)).at(-1)?.[1];
   if (!row) return tsMs;
-  const change = new ChangeRow(row);
-  if (!change.isPut) return change.tsMs;
-  return parseTime(decodeUtf8(row, row.length - TIME_FROM_END.start, row.length - TIME_FROM_END.end)) ?? tsMs;
+  return new ChangeRow(row).shownMs;
 }
 
 /** Returns the `ts` of a copy. Commits that are older than the previous one follow it by a millisecond each. */

@@ -26,6 +26,7 @@ import { hasRunRules } from '../rows/rules-row';
 import type { Steps } from '../store/steps';
 import { eraseStream, expireStream } from '../streams/stored-streams';
 import { UnservedRows } from '../moves/unserved-rows';
+import { backfillRunIndex } from '../runs/index-backfill';
 import type { CommitContext } from '../runs/runs-commit';
 import { serveDueRuns } from './due-runs';
 
@@ -87,6 +88,8 @@ export function* applyExpire(command: ExpireCommand, context: CommitContext): St
     } else if (row.kind === ExpiryKind.draft) {
       if (row === draft) sweepDraft(state, row.ns, tsMs);
       else state.leaveDue(row);
+    } else if (row.kind === ExpiryKind.runBackfill) {
+      backfillRunIndex(state, tsMs);
     } else if (row.kind === ExpiryKind.notBefore) {
       if (alarmBytes >= ALARMS_BYTES) state.leaveDue(row);
       else alarmBytes += makeDue(state, row, ofRuns);
@@ -147,7 +150,8 @@ function findDue(
     const row = readExpiryKey(key);
     if (unserved.hasReachedLimit && row.expiresAtMs > lastMs) return { due, nextMs: row.expiresAtMs };
     lastMs = row.expiresAtMs;
-    if (row.kind !== ExpiryKind.draft && unserved.skip(row.ns, row)) continue;
+    const hasNamespace = row.kind !== ExpiryKind.draft && row.kind !== ExpiryKind.runBackfill;
+    if (hasNamespace && unserved.skip(row.ns, row)) continue;
     due.push(row);
     if (due.length === limit) return { due, nextMs: lastMs };
   }

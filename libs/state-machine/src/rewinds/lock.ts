@@ -30,6 +30,8 @@ const READS_WITHOUT_OBJECTS: ReadonlySet<ReadRequest['kind']> = new Set([
   'forks',
   'indexes',
   'namespaces',
+  'runs',
+  'runCounts',
 ]);
 
 interface NamedCommand {

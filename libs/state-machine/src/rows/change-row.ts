@@ -9,6 +9,8 @@ const FIXED_BYTES = 31;
 const PUT_FIXED_BYTES = 53;
 /** The fields that refer to the ended version. */
 const ENDED = { start: 15, end: 25 } as const;
+/** The JSON of an object ends with its `ts`, a quote and a brace. */
+const TIME_FROM_END = { start: '1970-01-01T00:00:00.000Z"}'.length, end: '"}'.length } as const;
 
 /**
  * One change of one object. Fields are decoded on access. The row of a put contains the version that it created, and
@@ -43,6 +45,15 @@ export class ChangeRow {
 
   get isPut(): boolean {
     return this.kind === ChangeKind.put;
+  }
+
+  /** The time that clients see. A version that an import or a merge has copied keeps an earlier one than its change. */
+  get shownMs(): number {
+    const { row, tsMs } = this;
+    if (!this.isPut) return tsMs;
+    return (
+      Date.parse(decodeUtf8(row, row.length - TIME_FROM_END.start, row.length - TIME_FROM_END.end)) || tsMs
+    );
   }
 
   /** The object id, in UTF-8. */

@@ -8,6 +8,7 @@ const JSON_BYTES_MASK = 0x0fff_ffff;
 const HAS_CREATED_MS = 0x8000_0000;
 const HAS_NOT_BEFORE_MS = 0x4000_0000;
 const HAS_ATTEMPTS = 0x2000_0000;
+const HAS_CHANGED_MS = 0x1000_0000;
 const TIME_BYTES = 6;
 const ATTEMPTS_BYTES = 4;
 
@@ -27,6 +28,8 @@ export class HeadRow {
   readonly notBeforeMs: number;
   /** The number of times that clients have claimed the object. */
   readonly attempts: number;
+  /** The `ts` of a run, by which the index of runs orders it; 0 for other objects, and in heads of earlier releases. */
+  readonly changedMs: number;
   /** 0 if the object never expires. */
   readonly expiresAtMs: number;
   /** Length of the object's JSON. */
@@ -45,6 +48,7 @@ export class HeadRow {
     this.createdMs = jsonBytes & HAS_CREATED_MS ? reader.u48() : 0;
     this.notBeforeMs = jsonBytes & HAS_NOT_BEFORE_MS ? reader.u48() : 0;
     this.attempts = jsonBytes & HAS_ATTEMPTS ? reader.u32() : 0;
+    this.changedMs = jsonBytes & HAS_CHANGED_MS ? reader.u48() : 0;
     this.labelStart = reader.position;
   }
 
@@ -69,15 +73,17 @@ export type HeadFields = Pick<
   | 'attempts'
   | 'expiresAtMs'
   | 'jsonBytes'
->;
+> &
+  Partial<Pick<HeadRow, 'changedMs'>>;
 
 export function encodeHead(fields: HeadFields, labels: Uint8Array): Uint8Array {
-  const { createdMs, notBeforeMs, attempts, jsonBytes } = fields;
+  const { createdMs, notBeforeMs, attempts, changedMs = 0, jsonBytes } = fields;
   if (jsonBytes > JSON_BYTES_MASK) throw new NumberOutOfRange(jsonBytes);
   const optionalBytes =
     (createdMs === 0 ? 0 : TIME_BYTES) +
     (notBeforeMs === 0 ? 0 : TIME_BYTES) +
-    (attempts === 0 ? 0 : ATTEMPTS_BYTES);
+    (attempts === 0 ? 0 : ATTEMPTS_BYTES) +
+    (changedMs === 0 ? 0 : TIME_BYTES);
   // With the exact length, the writer doesn't copy the row.
   const writer = new ByteWriter(FIXED_BYTES + optionalBytes + labels.length);
   writer.u64(fields.commitSeq);
@@ -88,11 +94,13 @@ export function encodeHead(fields: HeadFields, labels: Uint8Array): Uint8Array {
     jsonBytes +
       (createdMs === 0 ? 0 : HAS_CREATED_MS) +
       (notBeforeMs === 0 ? 0 : HAS_NOT_BEFORE_MS) +
-      (attempts === 0 ? 0 : HAS_ATTEMPTS),
+      (attempts === 0 ? 0 : HAS_ATTEMPTS) +
+      (changedMs === 0 ? 0 : HAS_CHANGED_MS),
   );
   if (createdMs !== 0) writer.u48(createdMs);
   if (notBeforeMs !== 0) writer.u48(notBeforeMs);
   if (attempts !== 0) writer.u32(attempts);
+  if (changedMs !== 0) writer.u48(changedMs);
   writer.raw(labels);
   return writer.finish();
 }

@@ -59,10 +59,16 @@ export function decodeNamespace(row: Uint8Array): NamespaceRow {
   return namespace;
 }
 
-export function readNamespaceName(reader: StateReader, number: number): string {
+/** Returns `undefined` for the draft of a fork, and for the rows that a removal has discarded. */
+export function nameOfNumber(reader: StateReader, number: number): string | undefined {
   const row = reader.get(namespaceNameKey(number));
-  if (!row) throw new Error(`namespace ${number} has no name`);
-  return decodeUtf8(row);
+  return row && decodeUtf8(row);
+}
+
+export function readNamespaceName(reader: StateReader, number: number): string {
+  const name = nameOfNumber(reader, number);
+  if (name === undefined) throw new Error(`namespace ${number} has no name`);
+  return name;
 }
 
 export function encodeNamespace(row: NamespaceRow): Uint8Array {

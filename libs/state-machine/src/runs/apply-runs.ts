@@ -6,7 +6,7 @@ import { answer, endAll, missingRun, type RunOutcome, send } from './callers';
 import { claim, EVENTS_ARE_LOST } from './claim';
 import { alignEvents } from './events';
 import { restoreForkedRun } from './invariant';
-import { report, withdraw } from './report';
+import { reportAll, withdraw } from './report';
 import { type CommitContext, RunsCommit } from './runs-commit';
 import { StoredRun } from './stored-run';
 import { Threads } from './threads';
@@ -57,7 +57,7 @@ function perform(threads: Threads, action: RunAction): readonly Result[] | Appli
       withdraw(threads, action.id, action.token);
       return [];
     case 'report':
-      return action.reports.map((one) => ({ kind: 'call', outcome: report(threads, action, one) }));
+      return reportAll(threads, action).map((outcome) => ({ kind: 'call', outcome }));
     case 'align':
       return align(threads, action.ids);
   }

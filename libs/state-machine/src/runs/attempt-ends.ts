@@ -21,8 +21,11 @@ export function endAttempt(threads: Threads, running: StoredRun, end: AttemptEnd
   announce(commit, run, newQuestions(running, run));
   // A run can wait again without a new event.
   if (run.status === 'waiting') commit.wakeReaders(run.events);
-  const notBeforeMs = end.type === 'retry' ? run.time('retry_at') : 0;
-  threads.setQueue(run.thread, { waits: run.status === 'waiting' || run.isPaused, notBeforeMs });
+  const waits = run.status === 'waiting' || run.isPaused;
+  // A run whose wait is already over must not overtake the runs that have become due during its attempt.
+  const isDueAgain = commit.hasBudget && end.type === 'wait' && !waits;
+  const notBeforeMs = end.type === 'retry' ? run.time('retry_at') : isDueAgain ? commit.tsMs : 0;
+  threads.setQueue(run.thread, { waits, notBeforeMs });
 }
 
 function afterAttempt(threads: Threads, held: StoredRun, end: AttemptEnd): StoredRun {

@@ -1,6 +1,7 @@
-import { type ClaimRuns, type Lease, type ObjectVersion, RUN_IDS } from '#contracts';
+import { agentsOf, type ClaimRuns, type Lease, type ObjectVersion, RUN_IDS } from '#contracts';
 import { collectChildren, hasFinishedParent } from './children';
 import { alignEvents } from './events';
+import { RunningLimit } from './running-limit';
 import { withClaim } from './stays';
 import type { StoredRun } from './stored-run';
 import { isQueue, type Threads } from './threads';
@@ -17,10 +18,11 @@ export interface Started {
 /** Starts the first run of each queue that is still free. The leader chose the queues from an earlier state. */
 export function claim(threads: Threads, action: ClaimRuns): readonly Started[] {
   const started: Started[] = [];
+  const limit = new RunningLimit(threads.commit, action.maxRunning);
   for (const candidate of action.candidates) {
     if (threads.commit.isSpent) break;
     const thread = candidate.id.slice(RUN_IDS.queue.length);
-    const run = isFree(threads, thread, candidate) ? startFirst(threads, thread, action) : undefined;
+    const run = isFree(threads, thread, candidate) ? startFirst(threads, thread, action, limit) : undefined;
     if (run) started.push({ id: run.id, lease: threads.hold(thread, action.owner, action.ttlMs) });
   }
   return started;
@@ -37,8 +39,13 @@ function isFree(threads: Threads, thread: string, { id, commitSeq }: ObjectVersi
   );
 }
 
-/** Unless it starts a run, it changes the queue, so that the leader doesn't choose the same one indefinitely. */
-function startFirst(threads: Threads, thread: string, action: ClaimRuns): StoredRun | undefined {
+/** Unless it starts a run or reaches the limit, it changes the queue, so that the leader doesn't choose it indefinitely. */
+function startFirst(
+  threads: Threads,
+  thread: string,
+  action: ClaimRuns,
+  limit: RunningLimit,
+): StoredRun | undefined {
   do {
     const [id] = threads.queue(thread).ids;
     if (id === undefined) return void threads.setQueue(thread, {});
@@ -51,7 +58,8 @@ function startFirst(threads: Threads, thread: string, action: ClaimRuns): Stored
     else if (!alignEvents(threads.commit, run))
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
     else if (isSuspended(run)) return void threads.setQueue(thread, { waits: true });
-    else if (run.name('agent') !== action.agent) return void threads.setQueue(thread, {});
+    else if (!agentsOf(action).includes(run.name('agent') ?? null)) return void threads.setQueue(thread, {});
+    else if (run.status !== 'running' && !limit.admit()) return undefined;
     else {
       const started = start(threads, run, action);
       if (run.needsReplay) threads.setQueue(thread, {});

@@ -19,6 +19,7 @@ import { missingRun, refuseTooLarge } from './callers';
 import { startChild } from './children';
 import { announce, appendEvents } from './events';
 import { closedSleepMs, hasOutcome, storeClosedSleep, storeOnce } from './results';
+import { RunningLimit } from './running-limit';
 import { afterStay } from './stays';
 import type { StoredRun } from './stored-run';
 import type { Threads } from './threads';
@@ -31,23 +32,30 @@ const FULL =
 
 const refused = (code: ErrorCode, detail: string): CallOutcome => ({ kind: 'rejected', code, detail });
 
+export function reportAll(threads: Threads, action: ReportRuns): readonly CallOutcome[] {
+  const limit = new RunningLimit(threads.commit, action.maxRunning);
+  return action.reports.map((one) => report(threads, action, one, limit));
+}
+
 /** Applies a report completely or not at all. One that has only events doesn't read the body of a running run. */
-export function report(threads: Threads, action: ReportRuns, one: RunReport): CallOutcome {
+function report(threads: Threads, action: ReportRuns, one: RunReport, limit: RunningLimit): CallOutcome {
   const { id, token, seq, eventsJson, results, starts = [], hasProgressed, stay, end } = one;
   const { commit } = threads;
   const tags = commit.tags(RUN_IDS.run + id, RUN_TYPES.run);
   if (!tags) return refused('not_found', missingRun(id));
   const { thread = '', events = '', status } = tags;
   const isStopping = Object.hasOwn(tags, 'stopping');
-  const applied: CallOutcome = {
+  const wakes = stay?.isIdle === false;
+  const applied = (isHeldBack: boolean): CallOutcome => ({
     kind: 'done',
     commitSeq: commit.seq,
-    results: [{ kind: 'reported', isStopping }],
-  };
+    results: [{ kind: 'reported', isStopping, ...(isHeldBack && { isHeldBack }) }],
+  });
   const producer = { id: PRODUCER, epoch: token, seq };
   const stream = commit.stream(events);
   // Before the fence, because the end of an attempt has released it.
-  if (stream && isRepeatedAppend(commit.state, commit.ns, stream, producer)) return applied;
+  if (stream && isRepeatedAppend(commit.state, commit.ns, stream, producer))
+    return applied(wakes && Object.hasOwn(tags, 'idle_token'));
 
   const stale = refused('fence_stale', `run ${JSON.stringify(id)} is not running with token ${token}`);
   // The tags lack the changes of this commit.
@@ -69,8 +77,10 @@ export function report(threads: Threads, action: ReportRuns, one: RunReport): Ca
       'fence_stale',
       `the events of run ${JSON.stringify(id)} were changed or restored: ${appended.detail}`,
     );
-  if (run) changeRun(threads, run, one);
-  return applied;
+  const isHeldBack = wakes && run?.isIdle === true && !limit.admit();
+  if (run)
+    changeRun(threads, run, isHeldBack ? { ...one, stay: { isIdle: true, questions: stay.questions } } : one);
+  return applied(isHeldBack);
 }
 
 function refusalOf(

@@ -147,6 +147,11 @@ export class StoredRun {
     return new StoredRun(run.id, run.fields.with({ answers }), isStopping, hasStayRules, meta);
   }
 
+  /** Only of a stored version. */
+  get namespace(): string {
+    return this.meta['ns'] as string;
+  }
+
   get thread(): string {
     return this.value('thread') as string;
   }

@@ -19,7 +19,7 @@ export interface Queue {
   readonly ids: readonly string[];
   /** Whether no worker claims it, because its first run waits. */
   readonly waits: boolean;
-  /** The time of the first run's retry or replay, or 0. */
+  /** The time from which the first run is due; 0 for the creation of the queue. Claims take the earliest first. */
   readonly notBeforeMs: number;
 }
 
@@ -118,7 +118,8 @@ export class Threads {
     const dueMs = first?.needsReplay
       ? (first.stay?.replay_ms ?? 0)
       : (changes.notBeforeMs ?? kept.notBeforeMs);
-    const notBeforeMs = first?.isFinished === false ? dueMs : 0;
+    const delayedMs = first?.isFinished === false ? dueMs : 0;
+    const notBeforeMs = waits ? delayedMs : this.dueSince(before, ids, delayedMs);
     const queue = { ids, waits, notBeforeMs };
     this.queues.set(thread, queue);
 
@@ -143,6 +144,14 @@ export class Threads {
       parents: [],
       notBeforeMs: notBeforeMs || undefined,
     }));
+  }
+
+  /** A ready queue keeps its place among the others until it waits or has another first run. */
+  private dueSince(before: Queue, ids: readonly string[], delayedMs: number): number {
+    const { tsMs, hasBudget } = this.commit;
+    if (!hasBudget || delayedMs >= tsMs || before.ids.length === 0) return delayedMs;
+    const wasDue = ids[0] === before.ids[0] && !before.waits && before.notBeforeMs <= tsMs;
+    return wasDue ? before.notBeforeMs : tsMs;
   }
 
   /** A claim removes the finished and missing runs before this one, but only a worker of this run may be there to claim. */

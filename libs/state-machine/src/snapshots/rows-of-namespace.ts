@@ -2,6 +2,7 @@ import { ByteReader, decodeUtf8 } from '#codec';
 import { matchesName } from '#contracts';
 import { NAMESPACE_TABLES, Table } from '../store/format';
 import type { DraftRow } from '../rows/fork-rows';
+import { namespaceOfIndexRow } from '../rows/run-index';
 import { readCommitKey, readExpiryKey } from '../store/keys';
 
 const NUMBERED: ReadonlySet<number | undefined> = new Set([
@@ -54,7 +55,8 @@ export class RowsOfNamespace {
     if (key[0] === Table.namespaces) return this.nameFor(decodeUtf8(key, 1));
     if (key[0] === Table.commits) return this.numbers.get(readCommitKey(key).ns);
     if (key[0] === Table.expiryIndex) return this.numbers.get(readExpiryKey(key).ns);
-    return NUMBERED.has(key[0]) ? this.numbers.get(new ByteReader(key, 1).u32()) : undefined;
+    const number = NUMBERED.has(key[0]) ? new ByteReader(key, 1).u32() : namespaceOfIndexRow(key);
+    return number === undefined ? undefined : this.numbers.get(number);
   }
 
   /** Patterns come first, because they lose all their rows, while a name may only lose some. */

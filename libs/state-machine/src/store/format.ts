@@ -20,6 +20,10 @@ export const Table = {
   fieldIndex: 0x22,
   expiryIndex: 0x23,
   fieldIndexes: 0x24,
+  freeQueues: 0x25,
+  runTimes: 0x26,
+  runCounts: 0x27,
+  runBackfill: 0x28,
   leases: 0x30,
   idempotencyRecords: 0x31,
   recordOrder: 0x32,
@@ -42,8 +46,8 @@ export const Table = {
 
 /**
  * All tables whose keys contain the namespace's number right after the table: everything that a namespace has, except
- * commits and expiry rows, which are derived from its other rows. A new table must be added here, or moving a
- * namespace leaves its rows behind.
+ * commits, expiry rows and the index of runs, which are derived from its other rows. A new table must be added here, or
+ * moving a namespace leaves its rows behind.
  */
 export const NAMESPACE_TABLES = [
   Table.heads,
@@ -83,6 +87,7 @@ export const ExpiryKind = {
   removedStream: 6,
   repair: 7,
   draft: 9,
+  runBackfill: 10,
 } as const;
 export type ExpiryKind = (typeof ExpiryKind)[keyof typeof ExpiryKind];
 

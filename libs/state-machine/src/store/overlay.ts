@@ -32,6 +32,8 @@ export class Overlay implements StateReader {
   constructor(
     private readonly base: StateReader,
     private readonly budget = new Budget(),
+    /** Called before the head or the lease with this key changes. */
+    private readonly onObjectWrite?: (key: Uint8Array) => void,
   ) {}
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -50,6 +52,7 @@ export class Overlay implements StateReader {
     this.workBytes += ROW_BYTES;
     this.budget.countWrite(key, value);
     const table = key[0] as number;
+    if (isHeadOrLease(table)) this.onObjectWrite?.(key);
     if (isHistory(table) && this.tables[table] === undefined)
       (this.unindexed[table] ??= []).push([key, value]);
     else this.tableOf(key).set(key, value);
@@ -58,6 +61,7 @@ export class Overlay implements StateReader {
   delete(key: Uint8Array): void {
     this.workBytes += ROW_BYTES;
     this.budget.countWrite(key);
+    if (isHeadOrLease(key[0] as number)) this.onObjectWrite?.(key);
     this.tableOf(key).set(key, undefined);
   }
 
@@ -160,6 +164,10 @@ export class Overlay implements StateReader {
 function beginsAlike(left: Uint8Array, right: Uint8Array, length: number): boolean {
   for (let at = length - 1; at >= 0; at--) if (left[at] !== right[at]) return false;
   return true;
+}
+
+function isHeadOrLease(table: number): boolean {
+  return table === Table.heads || table === Table.leases;
 }
 
 function isHistory(table: number): boolean {

@@ -222,6 +222,7 @@ function isCached(key: Uint8Array): boolean {
     table === Table.fieldIndexes ||
     table === Table.rewinds ||
     table === Table.leases ||
+    table === Table.runCounts ||
     table === Table.recordTotals ||
     table === Table.streams ||
     table === Table.streamProducers

@@ -1,0 +1,189 @@
+// The index of runs: tables that span all namespaces of a group, so that no claim and no list reads idle tenants. Their
+// rows follow from heads and leases alone. Moves, forks, erasures and removals therefore need no code for them.
+import { ByteReader, ByteWriter, decodeUtf8, encodeUtf8, readOrdered, writeOrdered } from '#codec';
+import { RUN_IDS, RUN_STATES, RUN_TYPES, type RunState, type Tags } from '#contracts';
+import { NO_VALUE, Table } from '../store/format';
+import { equalBytes, keyString } from '../store/key-map';
+import { headKey, leaseKey } from '../store/keys';
+import type { Overlay } from '../store/overlay';
+import { HeadRow, readLabels } from './head-row';
+
+/** Stands for no agent. No agent has an empty name. */
+export const NO_AGENT = '';
+
+const ID_START = 5;
+const RUN_PREFIX = encodeUtf8(RUN_IDS.run);
+const QUEUE_PREFIX = encodeUtf8(RUN_IDS.queue);
+const TIME_BYTES = 6;
+
+export const isIdOfRun = (id: Uint8Array): boolean => hasPrefix(id, 0, RUN_PREFIX);
+
+/** The beginning of the keys of an agent's free queues in a namespace. They are ordered by the time since which they are due. */
+export function freeQueuesPrefix(ns: number, agent: string): Uint8Array {
+  const writer = new ByteWriter(64);
+  writer.u8(Table.freeQueues);
+  writer.u32(ns);
+  writeOrdered(writer, encodeUtf8(agent));
+  return writer.finish();
+}
+
+export interface FreeQueueKey {
+  readonly ns: number;
+  readonly agent: string;
+  readonly dueMs: number;
+  /** The position at which the queue was created. It orders the queues of one millisecond. */
+  readonly createdSeq: number;
+  readonly id: string;
+}
+
+export function readFreeQueueKey(key: Uint8Array): FreeQueueKey {
+  const reader = new ByteReader(key, 1);
+  return {
+    ns: reader.u32(),
+    agent: decodeUtf8(readOrdered(reader)),
+    dueMs: reader.u48(),
+    createdSeq: reader.u64(),
+    id: RUN_IDS.queue + decodeUtf8(key, reader.position),
+  };
+}
+
+/** The beginning of the keys of the runs with a status, which continue with the time of their last change. */
+export function runTimesPrefix(state: RunState): Uint8Array {
+  return Uint8Array.of(Table.runTimes, RUN_STATES.indexOf(state));
+}
+
+export function runCountKey(state: RunState, ns: number, agent: string): Uint8Array {
+  const writer = new ByteWriter(6 + agent.length);
+  writer.u8(Table.runCounts);
+  writer.u8(RUN_STATES.indexOf(state));
+  writer.u32(ns);
+  writer.text(agent);
+  return writer.finish();
+}
+
+export function readRunCountKey(key: Uint8Array): { state: RunState; ns: number; agent: string } {
+  const reader = new ByteReader(key, 1);
+  return { state: RUN_STATES[reader.u8()] as RunState, ns: reader.u32(), agent: decodeUtf8(key, 6) };
+}
+
+export const decodeRunCount = (row: Uint8Array): number => new ByteReader(row).u48();
+
+/** Returns the number of the namespace that a row of the index belongs to; `undefined` for any other row. */
+export function namespaceOfIndexRow(key: Uint8Array): number | undefined {
+  if (key[0] === Table.freeQueues) return new ByteReader(key, 1).u32();
+  if (key[0] === Table.runTimes) return new ByteReader(key, 2 + TIME_BYTES).u32();
+  return key[0] === Table.runCounts ? new ByteReader(key, 2).u32() : undefined;
+}
+
+/** The row that one object has in the index, and the count that includes it. */
+interface Entry {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly countKey?: Uint8Array;
+}
+
+interface ChangedObject {
+  readonly ns: number;
+  readonly id: Uint8Array;
+  /** Its entry before the command. The row is missing if the object is older than the index. */
+  readonly before: Entry | undefined;
+}
+
+/** Keeps the index current. It sees every write of a head or a lease, and acts once for each object after the command. */
+export class RunIndexer {
+  private readonly changed = new Map<string, ChangedObject>();
+
+  constructor(private readonly rows: Overlay) {}
+
+  /** Must be called before the row with this key changes. */
+  note(key: Uint8Array): void {
+    const isRun = key[0] === Table.heads && hasPrefix(key, ID_START, RUN_PREFIX);
+    if (!isRun && !hasPrefix(key, ID_START, QUEUE_PREFIX)) return;
+    const name = keyString(key.subarray(1));
+    if (this.changed.has(name)) return;
+    const ns = new ByteReader(key, 1).u32();
+    const id = key.slice(ID_START);
+    this.changed.set(name, { ns, id, before: this.entryOf(ns, id) });
+  }
+
+  /** Updates the rows of the noted objects. Yields after each one. */
+  *update(): Generator<void, void> {
+    const { rows, changed } = this;
+    for (const [name, { ns, id, before }] of changed) {
+      changed.delete(name);
+      const stored = before && rows.get(before.key) ? before : undefined;
+      const entry = this.entryOf(ns, id);
+      if (!isSameKey(stored?.key, entry?.key)) {
+        if (stored) rows.delete(stored.key);
+        if (entry) rows.put(entry.key, entry.value);
+      }
+      if (!isSameKey(stored?.countKey, entry?.countKey)) {
+        if (stored?.countKey) this.count(stored.countKey, -1);
+        if (entry?.countKey) this.count(entry.countKey, 1);
+      }
+      yield;
+    }
+  }
+
+  private entryOf(ns: number, id: Uint8Array): Entry | undefined {
+    const row = this.rows.get(headKey(ns, id, 0, id.length));
+    if (!row) return undefined;
+    const head = new HeadRow(row);
+    const { type, tags } = readLabels(head.labels);
+    if (isIdOfRun(id)) return type === RUN_TYPES.run ? entryOfRun(ns, id, head, tags) : undefined;
+    const agent = agentOfQueue(type, tags);
+    if (agent === undefined || tags['state'] !== 'ready' || this.rows.get(leaseKey(ns, id))) return undefined;
+    return entryOfQueue(ns, id, head, agent);
+  }
+
+  private count(key: Uint8Array, by: 1 | -1): void {
+    const row = this.rows.get(key);
+    const count = (row ? decodeRunCount(row) : 0) + by;
+    if (count <= 0) return this.rows.delete(key);
+    const writer = new ByteWriter(6);
+    writer.u48(count);
+    this.rows.put(key, writer.finish());
+  }
+}
+
+/** Returns the agent whose workers claim an object; `undefined` if it is no queue. */
+export function agentOfQueue(type: string, tags: Tags): string | undefined {
+  if (type === RUN_TYPES.agentQueue) return tags['agent'] || undefined;
+  return type.startsWith(RUN_TYPES.queue) ? NO_AGENT : undefined;
+}
+
+function entryOfQueue(ns: number, id: Uint8Array, head: HeadRow, agent: string): Entry {
+  const writer = new ByteWriter(64 + id.length);
+  writer.raw(freeQueuesPrefix(ns, agent));
+  writer.u48(head.notBeforeMs || head.createdMs);
+  writer.u64(head.createdSeq);
+  writer.copy(id, QUEUE_PREFIX.length, id.length);
+  return { key: writer.finish(), value: NO_VALUE };
+}
+
+/** The key has no text, because the cursors of lists contain it. */
+function entryOfRun(ns: number, id: Uint8Array, head: HeadRow, tags: Tags): Entry | undefined {
+  const { agent = NO_AGENT, paused } = tags;
+  const status = RUN_STATES.find((state) => state === tags['status'] && state !== 'paused');
+  if (status === undefined) return undefined;
+  const key = new ByteWriter(22);
+  key.raw(runTimesPrefix(status));
+  key.u48(head.changedMs || head.createdMs);
+  key.u32(ns);
+  key.u64(head.commitSeq);
+  key.u16(head.operation);
+  const value = new ByteWriter(2 + agent.length + id.length);
+  value.string(agent);
+  value.copy(id, RUN_PREFIX.length, id.length);
+  const state = status === 'queued' && paused !== undefined ? 'paused' : status;
+  return { key: key.finish(), value: value.finish(), countKey: runCountKey(state, ns, agent) };
+}
+
+function isSameKey(left: Uint8Array | undefined, right: Uint8Array | undefined): boolean {
+  return left && right ? equalBytes(left, right) : left === right;
+}
+
+function hasPrefix(bytes: Uint8Array, start: number, prefix: Uint8Array): boolean {
+  for (let at = 0; at < prefix.length; at++) if (bytes[start + at] !== prefix[at]) return false;
+  return true;
+}

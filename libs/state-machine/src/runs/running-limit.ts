@@ -1,0 +1,20 @@
+import { countRunning } from './free-queues';
+import type { RunsCommit } from './runs-commit';
+
+/** The setting `max_running` within one command. The leader has put it into the command, because the log has no settings. */
+export class RunningLimit {
+  private free: number | undefined;
+
+  constructor(
+    private readonly commit: RunsCommit,
+    private readonly maxRunning: number | undefined,
+  ) {}
+
+  /** Returns whether one more run may become `running`, and counts it. */
+  admit(): boolean {
+    const { commit, maxRunning } = this;
+    if (maxRunning === undefined) return true;
+    this.free ??= maxRunning - countRunning(commit.state.rows, commit.ns);
+    return this.free-- > 0;
+  }
+}
