@@ -154,6 +154,7 @@ function setCommand(terminal: Terminal): Command {
     .option('--replicas <number>', 'number of voting replicas (default: DEFAULT_REPLICAS of the cluster)')
     .option('--read-replicas <list>', 'additional read-only replicas: region=number, comma-separated')
     .option('--max-qps <number>', 'maximum requests per second and node')
+    .option('--max-running <number>', 'maximum number of runs that are running at once, across all workers')
     .option('--max-bytes <size>', 'maximum size of a request body')
     .option('--quota-objects <number>', 'maximum number of objects (default: QUOTA_OBJECTS)')
     .option('--quota-bytes <size>', 'maximum size of all objects and streams (default: QUOTA_BYTES)')
@@ -187,6 +188,7 @@ interface SettingOptions {
   readonly replicas?: string;
   readonly readReplicas?: string;
   readonly maxQps?: string;
+  readonly maxRunning?: string;
   readonly maxBytes?: string;
   readonly quotaObjects?: string;
   readonly quotaBytes?: string;
@@ -213,6 +215,7 @@ function settingsOf(options: SettingOptions): object {
     ...number('replicas', options.replicas),
     ...(options.readReplicas !== undefined && { read_replicas: readReplicasOf(options.readReplicas) }),
     ...number('max_qps', options.maxQps),
+    ...number('max_running', options.maxRunning),
     ...number('max_bytes', options.maxBytes),
     quota: quotaOf(options),
     audit: options.audit,
@@ -283,6 +286,7 @@ interface Namespace {
   readonly replicas: number;
   readonly read_replicas: Readonly<Record<string, number>>;
   readonly max_qps: number | null;
+  readonly max_running?: number;
   readonly max_bytes: number | null;
   readonly quota?: Readonly<Record<string, number>>;
   readonly audit?: string;
@@ -343,6 +347,7 @@ function limitsOf(one: Namespace): string {
   const seconds = one.history_retention_seconds;
   const limits = [
     ['qps', one.max_qps],
+    ['running', one.max_running ?? null],
     ['bytes', size(one.max_bytes)],
     ...Object.entries(one.quota ?? {}).map(
       ([resource, limit]) => [`quota-${resource}`, resource === 'bytes' ? size(limit) : limit] as const,

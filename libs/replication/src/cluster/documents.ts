@@ -110,6 +110,8 @@ export interface NamespaceSettings {
   readonly reads?: 'lease' | undefined;
   /** `protected`: only their routes change runs, and an answer needs the operation `ANSWER`. */
   readonly runs?: 'protected' | undefined;
+  /** The most runs that are `running` at once. */
+  readonly maxRunning?: number | undefined;
   /** The settings that an operator has set to their default value, which overrides that of a pattern. */
   readonly explicitDefaults?: readonly ('reads' | 'runs')[] | undefined;
   /** Set in a fork: the namespace or pattern to which an operator gave these settings. */

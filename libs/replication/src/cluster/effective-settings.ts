@@ -32,6 +32,7 @@ export function effectiveSettings(
     search: own.search ?? enclosing.search,
     reads: own.explicitDefaults?.includes('reads') ? undefined : (own.reads ?? enclosing.reads),
     runs: own.explicitDefaults?.includes('runs') ? undefined : (own.runs ?? enclosing.runs),
+    maxRunning: own.maxRunning ?? enclosing.maxRunning,
     explicitDefaults: undefined,
     inheritedFrom: own.inheritedFrom,
   } satisfies Record<keyof NamespaceSettings, unknown>;

@@ -1,5 +1,5 @@
 import { type ObjectVersion, type ReadRequest, StateError } from '#contracts';
-import { evaluateRead, isReadLocked, readFeed, refuseDiscarded } from '#state-machine';
+import { evaluateRead, hasRunIndex, isReadLocked, readFeed, refuseDiscarded } from '#state-machine';
 import { moved } from '../errors';
 import type { Clock } from '../ports';
 import type { ReadOptions, ReadResponse } from '../protocol/reads';
@@ -24,6 +24,8 @@ const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
   'leases',
   'streamList',
   'commits',
+  'runs',
+  'runCounts',
 ]);
 
 /** Whether a read would wait for a follower that can't stay current. The leader must serve it instead. */
@@ -44,6 +46,8 @@ export async function readFrom(
     if (driver.get(replica.group) !== replica || !replica.ownership.mayRead(request.ns)) throw moved();
     // The router repeats the read until the rewind is complete.
     if (isReadLocked(replica.reader, request)) throw moved();
+    const needsRunIndex = request.kind === 'runs' || request.kind === 'runCounts';
+    if (needsRunIndex && !hasRunIndex(replica.reader)) throw moved();
   };
   const evaluate = (part = request): ReadResponse => {
     refuseMoved();

@@ -18,6 +18,7 @@ import type { RewindsPart } from '../features/rewinds/rewinds-part';
 import type { ForkOperations } from '../features/forks/fork-operations';
 import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
+import type { PoolOperations } from '../features/pools/pools-part';
 import type { RemovalOperations } from '../features/removals/removals';
 import type { SearchOperations } from '../features/search/search-part';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
@@ -101,6 +102,7 @@ export interface Engine {
   readonly instance: string;
   /** For queues in front of the engine, so that the node reports their waits with its own. */
   readonly queues: QueueOptions;
+  readonly pools: PoolOperations;
   readonly search: SearchOperations;
   readonly access: AccessDocuments;
   readonly disk: Pick<DiskAccount, 'keptBytes' | 'refusalOfFile'>;

@@ -14,6 +14,7 @@ import { membershipPart } from '../features/membership/membership-part';
 import { removalDrainPart } from '../features/membership/removal-drain';
 import { movesPart } from '../features/moves/moves-part';
 import { type NamespacesPart, namespacesPart } from '../features/namespaces/namespaces-part';
+import { type PoolOperations, poolsPart } from '../features/pools/pools-part';
 import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
 import { regionsPart } from '../features/regions/regions-part';
 import { type RemovalsPart, removalsPart } from '../features/removals/removals-part';
@@ -43,6 +44,7 @@ export interface Features {
     readonly rewinds: RewindsPart['operations'];
     readonly snapshots: SnapshotsPart['operations'];
     readonly claims: ClaimsPart['operations'];
+    readonly pools: PoolOperations;
     readonly watches: ChangesPart['operations'];
     readonly search: SearchOperations;
     readonly quotas: QuotasPart['operations'];
@@ -61,6 +63,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const snapshots = snapshotsPart(context, settings);
   const changes = changesPart(context, settings);
   const claims = claimsPart(context);
+  const pools = poolsPart(context, claims);
   const search = searchPart(context);
   const reviews = new Reviews(context);
   const quotas = quotasPart(context, settings, reviews);
@@ -82,6 +85,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       snapshots,
       changes,
       claims,
+      pools,
       search,
       // Before the parts whose work it finds.
       reviews,
@@ -122,6 +126,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       rewinds: rewinds.operations,
       snapshots: snapshots.operations,
       claims: claims.operations,
+      pools: pools.operations,
       watches: changes.operations,
       search: search.operations,
       quotas: quotas.operations,

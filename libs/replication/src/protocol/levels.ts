@@ -69,3 +69,5 @@ export const EARLY_ROUNDS_LEVEL = 10;
 export const DOWNLOADS_LEVEL = 10;
 /** Nodes report parts of snapshots before these have a digest. Older ones would take that for a different state. */
 export const CHECKPOINTS_LEVEL = 10;
+/** Groups have the index of runs, on which pools, lists across namespaces and `max_running` rely. */
+export const RUN_INDEX_LEVEL = 10;

@@ -43,6 +43,9 @@ export const PeerKind = {
   snapshotNamed: 45,
   /** Bytes of a series of `snapshotChunk` or `namespaceRows` responses. */
   downloadRange: 48,
+  /** Polls for pools of workers: the namespaces whose turn is next, and the stops and outcomes of runs. */
+  runOffers: 52,
+  runNews: 53,
 } as const;
 export type PeerKind = (typeof PeerKind)[keyof typeof PeerKind];
 

@@ -1,5 +1,13 @@
 import { type CommitSeq, COPIES_LEVEL, type ReadOutcome, type ReadRequest } from '#contracts';
-import { BULK_LEVEL, FIRST_LEVEL, FORKS_LEVEL, HISTORY_LEVEL, LISTINGS_LEVEL, STREAMS_LEVEL } from './levels';
+import {
+  BULK_LEVEL,
+  FIRST_LEVEL,
+  FORKS_LEVEL,
+  HISTORY_LEVEL,
+  LISTINGS_LEVEL,
+  RUN_INDEX_LEVEL,
+  STREAMS_LEVEL,
+} from './levels';
 
 /** The freshness that a read requires. */
 export type Consistency =
@@ -44,6 +52,9 @@ export function levelOfRead(request: ReadRequest): number {
     case 'objects':
     case 'segments':
       return BULK_LEVEL;
+    case 'runs':
+    case 'runCounts':
+      return RUN_INDEX_LEVEL;
     default:
       return FIRST_LEVEL;
   }

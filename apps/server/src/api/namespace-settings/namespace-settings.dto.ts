@@ -93,6 +93,12 @@ export class NamespaceSettingsDto {
 
   @OptionalField(wholeNumber(1, SETTING_MAX), {
     nullable: true,
+    description: 'The most runs that are running at once, across all workers; null: no limit',
+  })
+  max_running?: number | null;
+
+  @OptionalField(wholeNumber(1, SETTING_MAX), {
+    nullable: true,
     example: 65_536,
     description: 'Maximum size of a request body; null: MAX_BODY_BYTES',
   })

@@ -51,6 +51,9 @@ export class NamespaceView {
   @ApiProperty({ type: 'integer', nullable: true, example: 500 })
   max_qps!: number | null;
 
+  @ApiProperty({ type: 'integer', required: false, example: 20 })
+  max_running?: number;
+
   @ApiProperty({ type: 'integer', nullable: true, example: 65_536 })
   max_bytes!: number | null;
 

@@ -8,7 +8,7 @@ import type { Replica } from '../../group/replica';
 import { MAX_HOPS, type PeerService } from '../../peers/peer-service';
 import { decodeForwardedClaim, encodeForwardedClaim } from '../../peers/request-messages';
 import type { Clock, Network } from '../../ports';
-import { CLAIM_LEVEL, PROVENANCE_LEVEL } from '../../protocol/levels';
+import { CLAIM_LEVEL, PROVENANCE_LEVEL, RUN_INDEX_LEVEL } from '../../protocol/levels';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { ClaimLimits } from './claim-desk';
 import type { Claims } from './claims';
@@ -41,7 +41,7 @@ export class ClaimRouter {
   /** See `Engine.claim`. */
   async claim(request: ClaimRequest, { timeoutMs, signal }: ClaimLimits): Promise<CommandOutcome> {
     const { clock, router } = this.options;
-    if (router.commandLevel < (request.runs ? RUNS_LEVEL : CLAIM_LEVEL)) throw upgradePending();
+    if (router.commandLevel < levelOf(request)) throw upgradePending();
     router.noteCall(request.ns);
     const provenance = router.commandLevel < PROVENANCE_LEVEL ? undefined : request.provenance;
     const endMs = clock.monotonicMs() + request.waitMs;
@@ -149,4 +149,9 @@ export class ClaimRouter {
     for (const controller of this.forwarded.get(member)?.values() ?? []) controller.abort();
     this.forwarded.delete(member);
   }
+}
+
+function levelOf({ runs }: ClaimRequest): number {
+  if (!runs) return CLAIM_LEVEL;
+  return runs.agents ? RUN_INDEX_LEVEL : RUNS_LEVEL;
 }

@@ -1,11 +1,15 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import type { Replica } from '../../group/replica';
 import { PeerKind } from '../../protocol/peer-kinds';
 import { ClaimRouter } from './claim-router';
 import { Claims } from './claims';
+import type { Offers, OffersRequest } from './offer-line';
 
 export interface ClaimsPart extends NodePart {
   readonly operations: Pick<ClaimRouter, 'claim'>;
+  /** Returns the namespaces of a group whose turn in a pool is next. */
+  readonly offers: (leader: Replica, request: OffersRequest) => Promise<Offers>;
 }
 
 /** Leases free objects to clients, and lets them wait for objects at the leader. */
@@ -14,6 +18,8 @@ export function claimsPart(context: NodeContext): ClaimsPart {
   const router = new ClaimRouter({ ...context, claims, peers: context.forwarding });
   return {
     operations: router,
+    offers: (leader, request) => claims.offers(leader, request),
+    stage: () => ({ admit: (proposal, next) => claims.limitWakes(proposal, next) }),
     requests: {
       [PeerKind.claim]: (from, body) => router.serve(from, body),
       [PeerKind.endClaim]: (from, body) => router.end(from, body),

@@ -1,15 +1,27 @@
-import type { ClaimRequest, Command, CommandOutcome, GroupId, ObjectVersion } from '#contracts';
-import { type Digest, hasIdempotencyRecord, isRewinding } from '#state-machine';
-import { moved } from '../../errors';
+import {
+  type ClaimRequest,
+  type ClaimRuns,
+  type Command,
+  type CommandOutcome,
+  type GroupId,
+  StateError,
+} from '#contracts';
+import { type Digest, hasIdempotencyRecord, hasRunIndex, isRewinding } from '#state-machine';
+import type { Directory } from '../../cluster/directory';
+import { moved, noLeader } from '../../errors';
 import type { Driver } from '../../group/driver';
+import type { NextStage, Proposal } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import type { Clock } from '../../ports';
-import { STAYS_LEVEL } from '../../protocol/levels';
+import { RUN_INDEX_LEVEL, STAYS_LEVEL } from '../../protocol/levels';
 import { ClaimDesk, type ClaimLimits } from './claim-desk';
+import { LastTurns } from './last-turns';
+import type { Offers, OffersRequest } from './offer-line';
+import { RunDesk } from './run-desk';
 
 export interface ClaimsOptions {
   readonly driver: Pick<Driver, 'get' | 'pageTurns'>;
-  readonly directory: { readonly commandLevel: number };
+  readonly directory: Pick<Directory, 'commandLevel' | 'settingsOf'>;
   readonly clock: Clock;
   /** Finds idempotency records that an erasure has stored under the digests of their keys. */
   readonly digest?: Digest;
@@ -22,6 +34,9 @@ export interface ClaimsOptions {
  */
 export class Claims {
   private readonly desks = new Map<Replica, ClaimDesk>();
+  private readonly runDesks = new Map<Replica, RunDesk>();
+  private readonly turns = new LastTurns();
+  private lines = 0;
 
   constructor(private readonly options: ClaimsOptions) {}
 
@@ -30,7 +45,7 @@ export class Claims {
    * serve the claim. Rejects like a write.
    */
   async claim(replica: Replica, request: ClaimRequest, limits: ClaimLimits): Promise<CommandOutcome> {
-    const { ns, idempotency, provenance } = request;
+    const { ns, idempotency, provenance, runs } = request;
     const { clock } = this.options;
     const endMs = clock.monotonicMs() + request.waitMs;
     const isRepeated = (): boolean =>
@@ -43,13 +58,19 @@ export class Claims {
       // A search would see a part of the rewind. The router repeats the claim.
       if (isRewinding(replica.reader, ns)) throw moved();
       const waitMs = isRepeated() ? 0 : Math.max(0, endMs - clock.monotonicMs());
-      const taken = await this.deskOf(replica).take({ ...request, waitMs }, limits);
+      // Until an upgraded group has the index of runs, its queues are claimed like other objects, for one agent.
+      const runDesk = runs && this.runDeskOf(replica);
+      if (runs?.agents && !runDesk) throw moved();
+      const taken = await (runs && runDesk
+        ? runDesk.take({ ...request, waitMs }, runs, limits)
+        : this.deskOf(replica).take({ ...request, waitMs }, limits));
       try {
         // A repeated request returns the objects of its first execution, even if none is free now.
         if (taken.objects.length === 0 && !isRepeated()) return nothingFrom(replica);
 
         const candidates = taken.objects.map(({ id, commitSeq }) => ({ id, commitSeq }));
-        const command = commandOf(request, candidates, this.options.directory.commandLevel);
+        const maxRunning = runDesk && this.maxRunningOf(ns);
+        const command = commandOf(request, { candidates, maxRunning }, this.options.directory.commandLevel);
         const deadlineMs = clock.monotonicMs() + limits.timeoutMs;
         const outcome = await replica.proposals.submit({ command, deadlineMs, subject: provenance?.by });
         if (outcome.kind === 'rejected' || outcome.results.length > 0) return outcome;
@@ -57,6 +78,27 @@ export class Claims {
         taken.release();
       }
     }
+  }
+
+  async offers(replica: Replica, request: OffersRequest): Promise<Offers> {
+    if (!replica.isReadyLeader) throw noLeader();
+    const desk = this.runDeskOf(replica);
+    if (!desk)
+      throw new StateError('not_ready', 'The runs are being indexed after an upgrade; try again shortly.', {
+        retry_after: 1,
+      });
+    return desk.offers(request);
+  }
+
+  /** Adds `max_running` to reports in which an idle handler continues, because its run then starts without a claim. */
+  limitWakes(proposal: Proposal, next: NextStage): Promise<CommandOutcome> | undefined {
+    const { command } = proposal;
+    if (command.kind !== 'runs' || command.action.type !== 'report') return undefined;
+    const maxRunning = this.maxRunningOf(command.ns);
+    if (maxRunning === undefined || !command.action.reports.some(({ stay }) => stay?.isIdle === false))
+      return undefined;
+    const action = { ...command.action, maxRunning };
+    return next({ ...proposal, command: { ...command, action }, bytes: undefined });
   }
 
   /** Ends the waits of a group that this node no longer leads. Their requests continue at the new leader. */
@@ -67,14 +109,17 @@ export class Claims {
 
   /** Ends the waits in namespaces that the group no longer serves. */
   ownershipChanged(replica: Replica): void {
-    this.desks.get(replica)?.end((ns) => !replica.proposals.accepts(ns));
+    const isLost = (ns: string): boolean => !replica.proposals.accepts(ns);
+    this.desks.get(replica)?.end(isLost);
+    this.runDesks.get(replica)?.end(isLost);
   }
 
   /** Called periodically. */
   tick(): void {
     const { driver } = this.options;
-    for (const [replica, desk] of this.desks)
-      if (driver.get(replica.group) !== replica || desk.removeIdle()) this.close(replica);
+    for (const desks of [this.desks, this.runDesks])
+      for (const [replica, desk] of desks)
+        if (driver.get(replica.group) !== replica || desk.removeIdle()) closeIn(desks, replica);
   }
 
   private deskOf(replica: Replica): ClaimDesk {
@@ -88,21 +133,49 @@ export class Claims {
     return desk;
   }
 
+  private runDeskOf(replica: Replica): RunDesk | undefined {
+    const { clock, directory } = this.options;
+    const known = this.runDesks.get(replica);
+    if (known || directory.commandLevel < RUN_INDEX_LEVEL || !hasRunIndex(replica.reader)) return known;
+    const desk: RunDesk = new RunDesk(replica, {
+      clock,
+      turns: this.turns,
+      maxRunningOf: (ns) => this.maxRunningOf(ns),
+      newLineId: () => `${replica.term}.${++this.lines}`,
+      onLost: () => void (this.runDesks.get(replica) === desk && closeIn(this.runDesks, replica)),
+    });
+    this.runDesks.set(replica, desk);
+    return desk;
+  }
+
+  private maxRunningOf(ns: string): number | undefined {
+    return this.options.directory.settingsOf(ns)?.maxRunning;
+  }
+
   private close(replica: Replica): void {
-    const desk = this.desks.get(replica);
-    this.desks.delete(replica);
-    desk?.close();
+    closeIn(this.desks, replica);
+    closeIn(this.runDesks, replica);
   }
 }
 
-function commandOf(request: ClaimRequest, candidates: readonly ObjectVersion[], level: number): Command {
+function closeIn(desks: Map<Replica, { close(): void }>, replica: Replica): void {
+  const desk = desks.get(replica);
+  desks.delete(replica);
+  desk?.close();
+}
+
+function commandOf(
+  request: ClaimRequest,
+  { candidates, maxRunning }: Pick<ClaimRuns, 'candidates' | 'maxRunning'>,
+  level: number,
+): Command {
   const { ns, owner, ttlMs, idempotency, provenance, runs } = request;
   if (!runs) return { kind: 'claim', ns, owner, ttlMs, candidates, idempotency, provenance };
   const listener = level < STAYS_LEVEL ? undefined : runs.listener;
   return {
     kind: 'runs',
     ns,
-    action: { type: 'claim', owner, ttlMs, candidates, ...runs, listener },
+    action: { type: 'claim', owner, ttlMs, candidates, ...runs, listener, maxRunning },
     idempotency,
     provenance,
   };

@@ -57,6 +57,7 @@ export function inheritedSettings(
     // Only an operator may decide to rely on clocks.
     reads: undefined,
     runs: origin.runs ?? target.runs,
+    maxRunning: lower(origin.maxRunning, target.maxRunning),
     explicitDefaults: undefined,
     inheritedFrom: origin.inheritedFrom,
   };

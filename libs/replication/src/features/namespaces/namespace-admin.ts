@@ -28,7 +28,7 @@ import { noLeader, upgradePending } from '../../errors';
 import { DEFAULT_GROUP, hashOf } from '../../group/default-group';
 import { isPattern, patternOf, prefixOf } from '../../group/prefix-map';
 import type { Clock, Network } from '../../ports';
-import { PATTERNS_LEVEL, REGIONS_LEVEL, SCALING_LEVEL } from '../../protocol/levels';
+import { PATTERNS_LEVEL, REGIONS_LEVEL, RUN_INDEX_LEVEL, SCALING_LEVEL } from '../../protocol/levels';
 import type { NamespaceMover } from '../moves/namespace-mover';
 import type { NamespaceOperations, NamespaceView } from './namespace-operations';
 import { namespaceView, patternView } from './namespace-views';
@@ -223,10 +223,11 @@ export class NamespaceAdmin implements NamespaceOperations {
     }
   }
 
-  private refuseUnsupported(name: string, { homeRegion, reads, runs }: NamespaceSettings): void {
+  private refuseUnsupported(name: string, { homeRegion, reads, runs, maxRunning }: NamespaceSettings): void {
     const { commandLevel } = this.options.directory;
     if ((homeRegion ?? reads) !== undefined && commandLevel < REGIONS_LEVEL) throw upgradePending();
     if (runs !== undefined && commandLevel < RUNS_LEVEL) throw upgradePending();
+    if (maxRunning !== undefined && commandLevel < RUN_INDEX_LEVEL) throw upgradePending();
     if (isPattern(name) && commandLevel < PATTERNS_LEVEL) throw upgradePending();
   }
 

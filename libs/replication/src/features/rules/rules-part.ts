@@ -1,13 +1,32 @@
 import { changesRuns, type Command, META_GROUP, RUNS_LEVEL } from '#contracts';
-import { mayMatchRuns, readRules, Rules } from '#state-machine';
+import { hasRunIndex, mayMatchRuns, readRules, Rules } from '#state-machine';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { ruleOf } from '../../group/command-rules';
+import type { Replica } from '../../group/replica';
+import { ReplicaJobs } from '../../group/replica-jobs';
 import { RULES_LEVEL } from '../../protocol/levels';
 
-/** Begins the newest rules that all nodes support in a group's log, before the first command that they apply to. */
-export function rulesPart({ directory }: NodeContext): NodePart {
+const BEGIN_TIMEOUT_MS = 5_000;
+
+/**
+ * Begins the newest rules that all nodes support in a group's log, before the first command that they apply to. A group
+ * with data doesn't wait for such a command, because pools and lists need its index of runs.
+ */
+export function rulesPart(context: NodeContext): NodePart {
+  const { directory, clock } = context;
+  const begun = new WeakSet<Replica>();
+  const jobs = new ReplicaJobs(context, async (replica) => {
+    if (begun.has(replica) || !replica.isReadyLeader || directory.commandLevel < RULES_LEVEL) return;
+    if (replica.group === META_GROUP || readRules(replica.reader) === Rules.budget)
+      return void begun.add(replica);
+    if (hasRunIndex(replica.reader)) return;
+    const command = { kind: 'rules', version: Rules.budget } as const;
+    await replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + BEGIN_TIMEOUT_MS });
+  });
   return {
+    tick: () => jobs.tick(),
+    stop: () => jobs.stop(),
     stage: (replica) => {
       let hasNewest = replica.group === META_GROUP;
       let beginning: Promise<unknown> | undefined;

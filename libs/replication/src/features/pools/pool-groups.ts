@@ -1,0 +1,47 @@
+import type { GroupId, NamespacePattern } from '#contracts';
+import type { NodeContext } from '../../cluster/node-context';
+
+/** The sets of patterns whose groups a node remembers. */
+const REMEMBERED = 1_024;
+
+/** The groups that may serve a set of patterns in this region, each with a name that leads to it. */
+export type Leads = ReadonlyMap<GroupId, string>;
+
+export class PoolGroups {
+  private readonly recent = new Map<string, Leads>();
+  private isOutdated = false;
+
+  constructor(private readonly context: Pick<NodeContext, 'directory' | 'routing'>) {}
+
+  /** Reads all documents of namespaces. Throws `region_not_allowed` if only other regions serve the patterns. */
+  current(patterns: readonly NamespacePattern[]): Leads {
+    const { directory, routing } = this.context;
+    const used = new Set(
+      patterns.flatMap(({ text, isPrefix }) =>
+        isPrefix ? [...directory.groupsUnder(text)] : directory.groupOf(text),
+      ),
+    );
+    const leads = new Map([...routing.groupsWith(patterns)].filter(([group]) => used.has(group)));
+    if (leads.size === 0)
+      for (const { text, isPrefix } of patterns) routing.refuseOutside(isPrefix ? `${text}*` : text);
+    return leads;
+  }
+
+  /** Like {@link current}, but it can be a tick old. That suits requests that wait, and look again. */
+  remembered(patterns: readonly NamespacePattern[]): Leads {
+    const key = JSON.stringify(patterns);
+    const leads = this.recent.get(key) ?? this.current(patterns);
+    if (this.recent.size >= REMEMBERED) this.recent.clear();
+    this.recent.set(key, leads);
+    return leads;
+  }
+
+  directoryChanged(): void {
+    this.isOutdated = true;
+  }
+
+  tick(): void {
+    if (this.isOutdated) this.recent.clear();
+    this.isOutdated = false;
+  }
+}
