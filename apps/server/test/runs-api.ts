@@ -4,7 +4,12 @@ import { claims, mint, type TestResponse, type TestServer } from './test-server'
 export const ALL = ['GET', 'PUT', 'DELETE', 'WATCH', 'LEASE'];
 
 export interface Claimed {
-  readonly run: { readonly id: string; readonly attempts: number; readonly error: string | null };
+  readonly run: {
+    readonly id: string;
+    readonly namespace: string;
+    readonly attempts: number;
+    readonly error: string | null;
+  };
   readonly key: string;
   readonly once_key: string;
   readonly listener?: string;

@@ -1,10 +1,12 @@
-import { StateError } from '#contracts';
+import { type NamespacePattern, StateError } from '#contracts';
 import { CLOCK_SKEW_SECONDS, type Grant, type Operation, type VerifiedToken } from '#tokens';
 
 /** Result of authorizing a request, available before its body is read. */
 export interface Access {
   /** The namespace, decoded and checked; empty on routes without one. */
   readonly ns: string;
+  /** Set if the path has a pattern. `ns` is then empty, and the handler must call `Authorizer.namespacesOf`. */
+  readonly pattern?: NamespacePattern;
   /** The caller within the namespace, for admission control. Without a token, it is the header `X-Actor`. */
   readonly subject: string | undefined;
   readonly operation: CapabilityOperation;

@@ -8,7 +8,7 @@ import {
   StateError,
 } from '#contracts';
 import type { NamespaceSettings } from '#replication';
-import { type Grant, reaches } from '#tokens';
+import { type Grant, narrowed, reaches } from '#tokens';
 import type { ServerConfig } from '../config';
 import { writableOf } from '../http/http2';
 import { checkNamespace } from '../http/identifiers';
@@ -20,7 +20,7 @@ import { RateLimiter } from './rate-limiter';
 const MCP_NAMESPACE = 'mcp';
 
 /** The permissions that an open response depends on. Defaults: the operation and the namespace of its request. */
-interface Needs {
+export interface Needs {
   readonly operations?: readonly CapabilityOperation[];
   readonly namespaces?: readonly string[];
   /** Whether it may change the objects of runs directly; see {@link Authorizer.authorizeRunsWrite}. */
@@ -143,10 +143,33 @@ export class Authorizer {
   }
 
   /** Returns the namespaces on which the token of a request has the request's operation. */
-  grantedNamespaces({ capability, operation }: Access): readonly NamespacePattern[] {
+  grantedNamespaces({
+    capability,
+    operation,
+  }: Pick<Access, 'capability' | 'operation'>): readonly NamespacePattern[] {
     if (!capability) return [{ text: '', isPrefix: true }];
     return capability.grants.flatMap((grant) =>
       this.isLocal(grant) && grant.operations.has(operation) ? grant.namespaces : [],
+    );
+  }
+
+  /** Returns the namespace of a request, or the parts of its pattern on which its token has all these operations. */
+  namespacesOf(
+    { ns, pattern, capability }: Access,
+    operations: readonly CapabilityOperation[],
+  ): readonly NamespacePattern[] {
+    const requested = {
+      namespaces: [pattern ?? { text: ns, isPrefix: false }],
+      operations: new Set(operations),
+    };
+    const granted = operations.map((operation) => ({
+      namespaces: this.grantedNamespaces({ capability, operation }),
+    }));
+    const [{ namespaces }] = narrowed([requested], granted) as [Grant];
+    if (namespaces.length > 0) return namespaces;
+    throw new StateError(
+      'namespace_denied',
+      `The token does not grant ${operations.join(', ')} on any namespace that matches ${pattern ? `${pattern.text}*` : ns}. Use a token whose ns and ops claims or role cover it.`,
     );
   }
 

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { LIMITS, NAMESPACE_PATTERN, RESERVED_NAMESPACE_PREFIX } from '#contracts';
+import { LIMITS, NAMESPACE_PATTERN, type NamespacePattern, RESERVED_NAMESPACE_PREFIX } from '#contracts';
 import { invalidField, unknownRoute } from './errors';
 import { isWellFormed } from './json-text';
 
@@ -12,6 +12,15 @@ const CHARACTERS_ALWAYS_SHORT_ENOUGH = LIMITS.idBytes / 3;
 export function checkNamespace(ns: string): string {
   if (NAMESPACE_PATTERN.test(ns)) return ns;
   throw invalidField('ns', NOT_A_NAMESPACE);
+}
+
+/** Returns `undefined` unless a name ends with `*`. Throws `invalid_request` if no namespace can match it. */
+export function patternOf(name: string): NamespacePattern | undefined {
+  if (!name.endsWith('*')) return undefined;
+  const text = name.slice(0, -1);
+  const reason = text === '' ? undefined : dataNamespaceError(text);
+  if (reason !== undefined) throw invalidField('ns', reason);
+  return { text, isPrefix: true };
 }
 
 const NOT_A_NAMESPACE = `must have 1 to ${LIMITS.namespaceCharacters} characters out of A-Z a-z 0-9 . _ : / ~ - and start with a letter or digit`;

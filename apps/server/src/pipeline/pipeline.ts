@@ -5,6 +5,7 @@ import { Pending } from '#tokens';
 import { Authorizer, type CapabilityOperation, mcpNamespaceOf } from '../auth';
 import { memoryBudget, SERVER_CONFIG, type ServerConfig } from '../config';
 import { problemOf, stateErrorOf } from '../http/errors';
+import { patternOf } from '../http/identifiers';
 import { JSON_CONTENT_TYPE } from '../http/json-text';
 import { queryParameters } from '../http/query-string';
 import { LOGGER, type Logger } from '../logging';
@@ -129,12 +130,14 @@ export class Pipeline {
       const query: { ns?: string; live?: string } = live || isMcp ? queryParameters(request.url) : NO_QUERY;
       const capability = request.sharing ? request.sharing.capability : authorizer.authenticate(request.raw);
       const ns = isMcp ? (query.ns ?? mcpNamespaceOf(capability)) : (request.params as { ns?: string }).ns;
-      request.access = authorizer.authorize(
+      const pattern = route.takesPattern && patternOf(ns ?? '');
+      const access = authorizer.authorize(
         capability,
         live && 'live' in query ? [live] : route.capability,
-        ns,
+        pattern ? undefined : ns,
         request.headers['x-actor'] as string | undefined,
       );
+      request.access = pattern ? { pattern, ...access } : access;
     } catch (error) {
       if (!(error instanceof Pending)) throw error;
       return error.ready.then(() => {

@@ -10,6 +10,8 @@ export interface RouteRules<Body = unknown, Query = unknown> {
   readonly liveCapability?: CapabilityOperation;
   /** The namespace is the query parameter `ns`, or else the default of the token. */
   readonly isMcp?: true;
+  /** A pattern such as `t/eu/*` can take the place of the namespace; see `Access.pattern`. */
+  readonly takesPattern?: true;
   /** The label `op` in the metrics. A route without one is not counted. */
   readonly metric?: string;
   /** Without this class, the handler gets any JSON value. */

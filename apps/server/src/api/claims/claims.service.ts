@@ -1,10 +1,16 @@
 import { Inject, Injectable } from '@nestjs/common';
 import type { FastifyReply } from 'fastify';
 import { encodeClaimRequest } from '#codec';
-import { type ClaimRequest, type ClientCommand, type OperationResult, StateError } from '#contracts';
-import type { Engine } from '#replication';
+import {
+  type ClaimRequest,
+  type ClientCommand,
+  type OperationResult,
+  StateError,
+  type WorkerSettings,
+} from '#contracts';
+import type { Engine, PoolClaimed } from '#replication';
 import { mayMatchRuns, StoredRun } from '#state-machine';
-import { Authorizer, permittedWaitMs } from '../../auth';
+import { Authorizer, type Needs, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
 import type { HttpRequest } from '../../pipeline';
@@ -21,6 +27,8 @@ import type { ClaimDto } from './claim.dto';
 
 /** After a longer delay, for example of a frozen node, the client may have got the leases through a retry elsewhere. */
 const RELEASE_WITHIN_MS = 1_000;
+
+type ClaimFields = Omit<ClaimDto, 'filter' | 'fair'>;
 
 const CLAIM_OPERATIONS = ['LEASE', 'GET'] as const;
 const WORKER_NEEDS = { operations: [...CLAIM_OPERATIONS, 'PUT'] } as const;
@@ -49,12 +57,11 @@ export class ClaimsService {
 
   /** Waits for objects, and leases them. Returns `undefined` if the client has disconnected. */
   async take(
-    request: HttpRequest<Omit<ClaimDto, 'filter' | 'fair'>>,
+    request: HttpRequest<ClaimFields>,
     reply: FastifyReply,
     { filter, isFair, runs }: Pick<ClaimRequest, 'filter' | 'isFair' | 'runs'>,
   ): Promise<Done | undefined> {
-    const { owner, ttl, limit, wait_seconds: waitSeconds } = request.body;
-    refuseConditions(request.headers, ALL_CONDITIONS, 'does not apply to claims');
+    const claim = { ns: request.access.ns, filter, ...termsOf(request), isFair, runs };
     const { ns, capability } = request.access;
     if (capability?.operations.has('GET') === false) {
       throw new StateError(
@@ -62,27 +69,59 @@ export class ClaimsService {
         `A claim returns objects, but the token does not grant the operation GET on the namespace ${ns}. Use a token whose ops claim contains it.`,
       );
     }
-    const waitMs = permittedWaitMs(request.access, (waitSeconds ?? 0) * 1_000);
-    const claim = {
-      ns,
-      filter,
-      owner,
-      ttlMs: ttl * 1_000,
-      limit: limit ?? 1,
-      waitMs,
-      isFair,
-      runs,
-    };
     const needs = runs ? WORKER_NEEDS : { operations: CLAIM_OPERATIONS, writesRuns: mayMatchRuns(filter) };
+    return this.forClient(
+      reply,
+      { needs, waitMs: claim.waitMs },
+      {
+        take: (signal) => this.request(request, reply, claim, signal),
+        giveBack: (done) => this.release(claim, done.replayed ? [] : done.results),
+      },
+    );
+  }
+
+  /** Like {@link take}, for the runs of all namespaces that match the request's pattern. */
+  takeAcross(
+    request: HttpRequest<ClaimFields>,
+    reply: FastifyReply,
+    { filter, runs }: Pick<ClaimRequest, 'filter'> & { readonly runs: WorkerSettings },
+  ): Promise<PoolClaimed | undefined> {
+    const patterns = this.authorizer.namespacesOf(request.access, WORKER_NEEDS.operations);
+    const claim = {
+      patterns,
+      filter,
+      ...termsOf(request),
+      isFair: true,
+      runs,
+      provenance: provenanceOf(request),
+    };
+    const needs = { ...WORKER_NEEDS, namespaces: patterns.map(({ text }) => text) };
+    return this.forClient(
+      reply,
+      { needs, waitMs: claim.waitMs },
+      {
+        take: (signal) => this.engine.pools.claim(claim, { ...writeOptions(request.access), signal }),
+        giveBack: ({ claims }) =>
+          Promise.all(claims.map(({ ns, outcome }) => this.release({ ...claim, ns }, outcome.results))),
+      },
+    );
+  }
+
+  /** Ends the wait of a claim, and gives its objects back, if the client disconnects or loses a permission. */
+  private async forClient<Claimed>(
+    reply: FastifyReply,
+    { needs, waitMs }: { readonly needs: Needs; readonly waitMs: number },
+    claim: { take(signal: AbortSignal): Promise<Claimed>; giveBack(claimed: Claimed): Promise<unknown> },
+  ): Promise<Claimed | undefined> {
     const revoked = waitMs > 0 ? this.authorizer.whileAuthorized(reply, needs) : undefined;
-    const leave = waitMs > 0 ? this.waiting.enter(capability?.owner) : undefined;
+    const leave = waitMs > 0 ? this.waiting.enter(reply.request.access.capability?.owner) : undefined;
     const ended = new AbortController();
     reply.raw.on('close', () => ended.abort());
     revoked?.addEventListener('abort', () => ended.abort());
     try {
-      const done = await this.request(request, reply, claim, ended.signal);
-      if (!ended.signal.aborted) return done;
-      if (!done.replayed) await this.release(claim, done.results);
+      const claimed = await claim.take(ended.signal);
+      if (!ended.signal.aborted) return claimed;
+      await claim.giveBack(claimed);
       revoked?.throwIfAborted();
       return undefined;
     } finally {
@@ -127,4 +166,18 @@ export class ClaimsService {
       await this.engine.write(command, writeOptions({ ns })).catch(() => undefined);
     }
   }
+}
+
+function termsOf({
+  access,
+  body,
+  headers,
+}: HttpRequest<ClaimFields>): Pick<ClaimRequest, 'owner' | 'ttlMs' | 'limit' | 'waitMs'> {
+  refuseConditions(headers, ALL_CONDITIONS, 'does not apply to claims');
+  return {
+    owner: body.owner,
+    ttlMs: body.ttl * 1_000,
+    limit: body.limit ?? 1,
+    waitMs: permittedWaitMs(access, (body.wait_seconds ?? 0) * 1_000),
+  };
 }

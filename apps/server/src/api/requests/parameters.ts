@@ -52,7 +52,7 @@ export class PageParameters extends ReadParameters {
 
 const PAST_POSITION = wholeNumber(1);
 
-const TIME = rule({ type: String }, (value) =>
+export const TIME = rule({ type: String }, (value) =>
   isString(value) ? undefined : 'must be an RFC 3339 time, for example 2026-11-23T10:00:00Z',
 );
 
@@ -73,9 +73,16 @@ export function momentOf(
 ): PastMoment | undefined {
   if (typeof at !== 'string') return typeof seq === 'number' ? { seq } : undefined;
   if (typeof seq === 'number') throw invalidField(field, `cannot be combined with ${field}_seq`);
-  const { timeMs, reason } = readTime(at);
+  return { timeMs: timeOf(field, at) };
+}
+
+export function timeOf(field: string, text: string): number;
+export function timeOf(field: string, text: string | undefined): number | undefined;
+export function timeOf(field: string, text: string | undefined): number | undefined {
+  if (text === undefined) return undefined;
+  const { timeMs, reason } = readTime(text);
   if (reason !== undefined) throw invalidField(field, reason);
-  return { timeMs };
+  return timeMs;
 }
 
 /** Query parameters of a read, now or in the past. */

@@ -20,6 +20,11 @@ export function sendJson(reply: ApiReply, position: CommitSeq, json: Uint8Array 
   reply.header('content-type', JSON_CONTENT_TYPE).header('x-commit-seq', String(position)).send(json);
 }
 
+/** A response that covers several groups has no commit position, because each group counts its own. */
+export function sendJsonOfGroups(reply: ApiReply, json: string): void {
+  reply.header('content-type', JSON_CONTENT_TYPE).send(json);
+}
+
 /**
  * Sends an object's stored bytes unchanged. `position` is the current commit position, `version` the object's own.
  */

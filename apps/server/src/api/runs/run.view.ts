@@ -46,6 +46,9 @@ export class RunView {
   @ApiProperty({ example: 'message-1' })
   id!: string;
 
+  @ApiProperty({ example: 'agent://demo' })
+  namespace!: string;
+
   @ApiProperty({ example: 'thread-7' })
   thread!: string;
 
@@ -132,6 +135,7 @@ export function runJson(run: StoredRun, { capability }: Pick<Access, 'capability
   if (capability?.operations.has('GET') === false) return JSON.stringify({ id, thread, status });
   const view: Record<keyof RunView, string> = {
     id: JSON.stringify(id),
+    namespace: JSON.stringify(run.namespace),
     thread: JSON.stringify(thread),
     status: JSON.stringify(status),
     input: run.fields.get('input') ?? 'null',

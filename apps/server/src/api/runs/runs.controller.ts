@@ -15,14 +15,13 @@ import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
 import { IDEMPOTENCY_HEADERS, NoParameters, readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
-import { sendJson, sendPage } from '../responses/responses';
+import { sendJson } from '../responses/responses';
 import { type Done, EngineWrites } from '../writes/engine-writes';
 import { LiveRuns } from './live-runs';
 import { runJson, RunView } from './run.view';
 import {
   AnswerDto,
   EventsParameters,
-  ListRunsParameters,
   millisecondsOf,
   newRunOf,
   RUN_NAME,
@@ -89,36 +88,6 @@ export class RunsController {
       retryOf: body.retry_of ?? undefined,
     } as const;
     sendRun(reply, await this.commit(reply, action));
-  }
-
-  @Route('GET /v1/:ns/runs', {
-    capability: 'GET',
-    metric: 'run_list',
-    query: ListRunsParameters,
-    summary: 'List runs',
-    response: RunView,
-    isArray: true,
-  })
-  async list(
-    { access, query }: HttpRequest<unknown, ListRunsParameters>,
-    reply: FastifyReply,
-  ): Promise<void> {
-    const { thread, status, agent, parent, order = 'id', limit = LIMITS.pageRowsDefault, cursor } = query;
-    const tags = {
-      ...(thread && { thread }),
-      ...(status && { status }),
-      ...(agent && { agent }),
-      ...(parent && { parent }),
-    };
-    const filter = { prefix: RUN_IDS.run, type: RUN_TYPES.run, tags };
-    const { outcome, commitSeq } = await this.engine.read(
-      { kind: 'query', ns: access.ns, ...filter, order, limit, cursor },
-      readOptions(access, query),
-    );
-    const runs =
-      outcome.kind === 'page' ? outcome.objects.flatMap((json) => StoredRun.parse(json) ?? []) : [];
-    const objects = runs.map((run) => Buffer.from(runJson(run)));
-    sendPage(reply, { outcome: outcome.kind === 'page' ? { ...outcome, objects } : outcome, commitSeq });
   }
 
   @Route('GET /v1/:ns/runs/:id', {

@@ -1,13 +1,5 @@
 import { IntersectionType } from '@nestjs/swagger';
-import {
-  JsonNumber,
-  LIMITS,
-  type NewRun,
-  RUN_STATUSES,
-  type RunStatus,
-  type SendRun,
-  stringifyExactJson,
-} from '#contracts';
+import { JsonNumber, LIMITS, type NewRun, type SendRun, stringifyExactJson } from '#contracts';
 import { isRunName } from '#state-machine';
 import {
   ANY_VALUE,
@@ -19,7 +11,6 @@ import {
   TEXT,
   wholeNumber,
 } from '../requests/fields';
-import { PageParameters } from '../requests/parameters';
 
 export const RUN_NAME = rule({ type: String }, (value) =>
   isRunName(value)
@@ -135,26 +126,6 @@ export class RunParameters {
     description: 'Time to wait until the run is waiting or finished',
   })
   wait_seconds?: number;
-}
-
-export class ListRunsParameters extends PageParameters {
-  @OptionalField(RUN_NAME, { example: 'thread-7' })
-  thread?: string;
-
-  @OptionalField(oneOf(RUN_STATUSES))
-  status?: RunStatus;
-
-  @OptionalField(RUN_NAME)
-  agent?: string;
-
-  @OptionalField(RUN_NAME, { description: 'Selects the children of this run' })
-  parent?: string;
-
-  @OptionalField(oneOf(['id', '-commit_seq']), {
-    default: 'id',
-    description: '-commit_seq: the run that changed last is first',
-  })
-  order?: 'id' | '-commit_seq';
 }
 
 export class EventsParameters {

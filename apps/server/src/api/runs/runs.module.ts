@@ -3,13 +3,15 @@ import { AuthModule } from '../../auth';
 import { ClaimsModule } from '../claims/claims.module';
 import { WritesModule } from '../writes/writes.module';
 import { LiveRuns } from './live-runs';
+import { NewsController } from './news.controller';
+import { RunListsController } from './run-lists.controller';
 import { RunReads } from './run-reads';
 import { RunsController } from './runs.controller';
 import { WorkersController } from './workers.controller';
 
 @Module({
   imports: [AuthModule, ClaimsModule, WritesModule],
-  controllers: [RunsController, WorkersController],
+  controllers: [RunsController, RunListsController, WorkersController, NewsController],
   providers: [LiveRuns, RunReads],
 })
 export class RunsModule {}

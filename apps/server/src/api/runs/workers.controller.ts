@@ -14,6 +14,7 @@ import {
   StateError,
   stringifyExactJson,
 } from '#contracts';
+import type { Caller, PoolClaimed } from '#replication';
 import { StoredRun } from '#state-machine';
 import { type Access, bodyTooLarge, type CapabilityOperation } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
@@ -24,11 +25,11 @@ import { ClaimsService } from '../claims/claims.service';
 import { LeaseView } from '../leases/leases.controller';
 import { Route } from '../openapi';
 import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
-import { OptionalField, TEXT, wholeNumber } from '../requests/fields';
+import { OptionalField, rule, TEXT, wholeNumber } from '../requests/fields';
 import { IDEMPOTENCY_HEADERS, NoParameters } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
-import { leaseJson, rejection, sendDeleted, sendJson } from '../responses/responses';
-import { EngineWrites } from '../writes/engine-writes';
+import { leaseJson, rejection, sendDeleted, sendJson, sendJsonOfGroups } from '../responses/responses';
+import { type Done, EngineWrites } from '../writes/engine-writes';
 import { denied } from '../writes/permissions';
 import { LEVELS_AROUND_DATA, readReport, ReportsDto } from './reports.dto';
 import { JOURNAL_START, journalJson, RunReads } from './run-reads';
@@ -53,6 +54,12 @@ const LISTENER_HEADER = {
   example: 'f3a9c1',
 };
 
+const AGENTS = rule({ type: [String], minItems: 1, maxItems: LIMITS.claimAgents }, (value) => {
+  const hasLength = Array.isArray(value) && value.length >= 1 && value.length <= LIMITS.claimAgents;
+  if (hasLength && value.every((agent) => agent === null || RUN_NAME(agent) === undefined)) return undefined;
+  return `must be a list of 1 to ${LIMITS.claimAgents} names of agents, or null for the runs without one`;
+});
+
 class ClaimRunsDto extends PickType(ClaimDto, ['owner', 'ttl', 'limit', 'wait_seconds']) {
   @OptionalField(wholeNumber(1), {
     default: MAX_ATTEMPTS_DEFAULT,
@@ -68,6 +75,11 @@ class ClaimRunsDto extends PickType(ClaimDto, ['owner', 'ttl', 'limit', 'wait_se
 
   @OptionalField(RUN_NAME, { description: 'Claims the runs of this agent. Default: those without an agent' })
   agent?: string | null;
+
+  @OptionalField(AGENTS, {
+    description: 'Several agents, instead of agent. null stands for the runs without one',
+  })
+  agents?: readonly (string | null)[] | null;
 
   @OptionalField(TIMEOUT, { description: 'A run fails after this much time as running' })
   timeout_seconds?: Seconds | null;
@@ -143,6 +155,13 @@ class ReportedView {
 
   @ApiProperty({ required: false, example: false, description: 'Whether a client has stopped the run' })
   stopping?: boolean;
+
+  @ApiProperty({
+    required: false,
+    example: true,
+    description: 'The run stays idle, because its namespace has reached max_running',
+  })
+  held_back?: true;
 }
 
 /** The routes of workers; see docs/reference/runs.md. */
@@ -158,10 +177,12 @@ export class WorkersController {
 
   @Route('POST /v1/:ns/runs/claim', {
     capability: 'LEASE',
+    takesPattern: true,
     metric: 'run_claim',
     body: ClaimRunsDto,
     query: NoParameters,
-    summary: 'Lease threads that have a queued run, and start those runs',
+    summary:
+      'Lease threads that have a queued run, and start those runs. With a pattern, namespaces take turns',
     response: ClaimedRunView,
     isArray: true,
     empty: 'No run is queued',
@@ -170,33 +191,24 @@ export class WorkersController {
   })
   async claim(request: HttpRequest<ClaimRunsDto>, reply: FastifyReply): Promise<void> {
     const { access, body } = request;
-    requireOperation(access, 'PUT');
+    if (typeof body.agent === 'string' && body.agents)
+      throw invalidField('agents', 'cannot be combined with agent');
     const runs = {
       maxAttempts: body.max_attempts ?? MAX_ATTEMPTS_DEFAULT,
       retryDelayMs: body.retry_delay_ms ?? RETRY_DELAY_MS_DEFAULT,
       agent: body.agent ?? undefined,
       timeoutMs: millisecondsOf(body.timeout_seconds),
       listener: listenerOf(request),
+      agents: body.agents ?? undefined,
     };
     const filter = runs.agent === undefined ? READY : readyFor(runs.agent);
+    if (access.pattern)
+      return this.sendPoolClaim(reply, await this.claims.takeAcross(request, reply, { filter, runs }));
+    requireOperation(access, 'PUT');
     const done = await this.claims.take(request, reply, { filter, isFair: true, runs });
     if (!done) return;
-    const { commitSeq, results } = done;
-    if (results.length === 0) return sendDeleted(reply, commitSeq);
-    const claimed: string[] = [];
-    let characters = 0;
-    for (const [at, result] of results.entries()) {
-      const [run, next] = [result.kind === 'object' && StoredRun.parse(result.json), results[at + 1]];
-      if (!run || next?.kind !== 'lease') continue;
-      const json = await this.claimedJson(
-        access,
-        { run, seq: commitSeq, lease: next.lease },
-        characters < LIMITS.pageBytes,
-      );
-      characters += json.length;
-      claimed.push(json);
-    }
-    sendJson(reply, commitSeq, `[${claimed.join(',')}]`);
+    if (done.results.length === 0) return sendDeleted(reply, done.commitSeq);
+    sendJson(reply, done.commitSeq, await this.claimedList(access, [done]));
   }
 
   @Route('GET /v1/:ns/runs/:id/journal', {
@@ -279,8 +291,42 @@ export class WorkersController {
     sendJson(reply, position, JSON.stringify(views));
   }
 
+  private async sendPoolClaim(reply: FastifyReply, claimed: PoolClaimed | undefined): Promise<void> {
+    if (!claimed) return;
+    const { access } = reply.request;
+    const { claims, warning } = claimed;
+    if (warning !== undefined) reply.header('run-warning', warning.replace(/[^ -~]/g, '?'));
+    if (claims.length === 0) return void reply.code(204).send();
+    for (const { ns } of claims) access.otherNamespaces.push({ ns, operation: 'LEASE' });
+    sendJsonOfGroups(
+      reply,
+      await this.claimedList(
+        access,
+        claims.map(({ outcome }) => outcome),
+      ),
+    );
+  }
+
+  private async claimedList({ subject }: Access, claims: readonly Done[]): Promise<string> {
+    const claimed: string[] = [];
+    let characters = 0;
+    for (const { commitSeq, results } of claims)
+      for (const [at, result] of results.entries()) {
+        const [run, next] = [result.kind === 'object' && StoredRun.parse(result.json), results[at + 1]];
+        if (!run || next?.kind !== 'lease') continue;
+        const json = await this.claimedJson(
+          { ns: run.namespace, subject },
+          { run, seq: commitSeq, lease: next.lease },
+          characters < LIMITS.pageBytes,
+        );
+        characters += json.length;
+        claimed.push(json);
+      }
+    return `[${claimed.join(',')}]`;
+  }
+
   private async claimedJson(
-    access: Access,
+    caller: Caller,
     { run, seq, lease }: { readonly run: StoredRun; readonly seq: CommitSeq; readonly lease: Lease },
     hasRoom: boolean,
   ): Promise<string> {
@@ -289,7 +335,7 @@ export class WorkersController {
     let journal = journalJson({});
     // The run has started, so its worker must get it even if this read fails.
     if (restart || run.hasAsked || run.fields.has('paused') || run.fields.has('last_wait'))
-      journal = hasRoom ? await this.reads.journal(access, { run, seq }).catch(later) : later();
+      journal = hasRoom ? await this.reads.journal(caller, { run, seq }).catch(later) : later();
     const keys = `"key":"${run.key}","once_key":${JSON.stringify(run.onceKey)}`;
     const past = `"unanswered":${stringifyExactJson(run.unanswered)},"last_wait":${run.fields.get('last_wait') ?? 'null'}`;
     const trace = JSON.stringify(run.text('trace'));
@@ -313,7 +359,12 @@ function requireOperation({ ns, capability }: Access, operation: CapabilityOpera
 function viewOf(outcome: CallOutcome): object {
   if (outcome.kind === 'rejected') return refusalOf(rejection(outcome));
   const [result] = outcome.kind === 'done' ? outcome.results : [];
-  return { status: 200, stopping: result?.kind === 'reported' && result.isStopping } satisfies ReportedView;
+  const reported = result?.kind === 'reported' ? result : undefined;
+  return {
+    status: 200,
+    stopping: reported?.isStopping ?? false,
+    held_back: reported?.isHeldBack,
+  } satisfies ReportedView;
 }
 
 function refusalOf({ code, message: detail, extras }: StateError): object {
