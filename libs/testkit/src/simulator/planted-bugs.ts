@@ -150,6 +150,12 @@ const PRODUCT_BUGS = {
   activeBeforeErased: [
     ['replication/src/features/namespaces/namespace-views.js', 'scrubbings.length > 0', 'false'],
   ],
+  /** Idle handlers continue although their namespace has reached `max_running`. */
+  wakeBeyondLimit: [['state-machine/src/runs/running-limit.js', 'this.free-- > 0', 'true']],
+  /** The run of a dead worker fills `max_running`, and no worker gets it. */
+  starveAtLimit: [
+    ['replication/src/features/claims/tenant-runs.js', 'this.isServed && this.room <= 0', 'false'],
+  ],
   /** A merge reserves no room on the disks. */
   mergeWithoutRoom: [['replication/src/group/command-rules.js', 'copies: mergeStep,', '']],
   /** An erasure copies states and snapshots without reserving room. */
@@ -182,8 +188,11 @@ export const FORK_BUGS: readonly SimulatedBug[] = [
 /** Bugs in the runs of agents. With other bugs, there are none. */
 export const RUN_BUGS: readonly SimulatedBug[] = ['reportTwice', 'leaveQueues'];
 
-/** Bugs in the pins of prefixes. Runs with these bugs have tenants. */
-export const TENANT_BUGS: readonly SimulatedBug[] = ['activeBeforeErased'];
+/** Bugs in pools of workers. With other bugs, there is no pool. */
+export const POOL_BUGS: readonly SimulatedBug[] = ['wakeBeyondLimit', 'starveAtLimit'];
+
+/** Bugs in the pins of prefixes, and in pools. Runs with these bugs have tenants. */
+export const TENANT_BUGS: readonly SimulatedBug[] = ['activeBeforeErased', ...POOL_BUGS];
 
 /** Bugs in the reservation of disk space. Runs with these bugs start copies on full disks. */
 export const DISK_BUGS: readonly SimulatedBug[] = ['mergeWithoutRoom', 'eraseWithoutRoom'];

@@ -37,6 +37,8 @@ export class RunAttempt {
   private mutedUntil: string | undefined;
   private eventCount = 0;
   private seq = 0;
+  /** Whether the last report has left the run idle, because of `max_running`. */
+  private isHeldBack = false;
 
   constructor(
     private readonly options: RunWorkerOptions,
@@ -112,6 +114,7 @@ export class RunAttempt {
       await client.pause(100);
       if (!(await this.hasOutcome(place))) continue;
       const isResumed = await this.report({ stay: { isIdle: false, questions: [] } });
+      if (isResumed && this.isHeldBack) return this.end({ type: 'hand_over' });
       if (isResumed) onResumed();
       return isResumed;
     }
@@ -152,7 +155,10 @@ export class RunAttempt {
     if (random.chance(REPEATS_SHARE)) await client.act(this.ns, action);
     const outcome = await client.act(this.ns, action);
     const result = outcome?.kind === 'done' ? outcome.results[0] : undefined;
-    return result?.kind === 'call' && result.outcome.kind === 'done' && !random.chance(DIES_SHARE);
+    const [reported] =
+      result?.kind === 'call' && result.outcome.kind === 'done' ? result.outcome.results : [];
+    this.isHeldBack = reported?.kind === 'reported' && reported.isHeldBack === true;
+    return reported !== undefined && !random.chance(DIES_SHARE);
   }
 }
 

@@ -1,5 +1,5 @@
 // The invariant of runs: each unfinished run continues correctly or ends with a reason, and its thread moves on.
-import { RUN_TYPES, UNFINISHED_STATUSES } from '#contracts';
+import { RUN_IDS, RUN_TYPES, UNFINISHED_STATUSES } from '#contracts';
 import { SimulationFailure } from './failure';
 
 /** A step of the script that is a run's input. */
@@ -45,7 +45,7 @@ export function runsIn(objects: readonly RunObject[]): readonly RunBody[] {
 
 /** Checks the objects of a namespace at one position. */
 export function checkQueues(ns: string, objects: readonly RunObject[]): void {
-  const queues = objects.filter(({ type }) => type.startsWith(RUN_TYPES.queue));
+  const queues = objects.filter(({ id }) => id.startsWith(RUN_IDS.queue));
   const idsOf = ({ body }: RunObject): readonly string[] =>
     (body as { readonly runs: readonly string[] }).runs;
   const runs = runsIn(objects);

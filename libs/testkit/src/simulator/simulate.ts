@@ -1,4 +1,5 @@
 import { type FullDiskReport, FullDiskRun } from './full-disks/full-disk-run';
+import { POOL_BUGS } from './planted-bugs';
 import { Simulation, type SimulationOptions, type SimulationReport } from './simulation';
 
 export type SimulationOutcome<Report = SimulationReport> =
@@ -19,12 +20,23 @@ export function simulate(options: SimulationOptions): Promise<SimulationOutcome>
   return outcomeOf(options.seed, simulation, () => simulation.run());
 }
 
-/** Runs one seed of tenants below a prefix whose pin changes, with runs. Empty groups end soon. */
+/** Runs one seed of tenants below a prefix whose pin changes. Even seeds have a pool, and odd ones the runs of one tenant. */
 export function simulateTenants(
   options: Pick<SimulationOptions, 'seed' | 'steps' | 'bug'>,
 ): Promise<SimulationOutcome> {
+  const { seed, bug } = options;
+  const pool = bug === undefined ? seed % 2 === 0 : POOL_BUGS.includes(bug);
+  // Empty groups end soon.
   const tuning = { emptyGroupMs: 600 };
-  return simulate({ ...options, tenants: true, regional: true, forgets: false, traits: ['runs'], tuning });
+  return simulate({
+    ...options,
+    tenants: true,
+    pool,
+    regional: true,
+    forgets: false,
+    traits: pool ? [] : ['runs'],
+    tuning,
+  });
 }
 
 /** Runs one seed of copies on disks of random fullness. */

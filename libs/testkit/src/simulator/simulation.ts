@@ -38,6 +38,7 @@ import { SimBus } from './sim-bus';
 import { SimNetwork } from './sim-network';
 import { StrandedLeaders } from './stranded-leaders';
 import { TaskWorkers } from './task-workers';
+import { Pool } from './tenants/pool';
 import { TENANT_PREFIX, Tenants } from './tenants/tenants';
 import { Trace } from './trace';
 import { drawTraits, type Trait } from './traits';
@@ -60,6 +61,8 @@ export interface SimulationOptions {
   readonly distant?: boolean;
   /** Whether tenants below a pinned prefix replace the other clients. See `simulateTenants`. */
   readonly tenants?: boolean;
+  /** Whether a pool of workers serves some of these tenants. */
+  readonly pool?: boolean;
   /** Whether the cluster has two home groups, and its nodes one or two shards; by default in every seventh seed. */
   readonly sharded?: boolean;
   /** The number of shards of every node; by default it may change at each start. */
@@ -108,6 +111,7 @@ export interface SimulationReport {
   /** Absent in runs of the simulator without runs of agents. */
   readonly runs: Running['sights'] | undefined;
   readonly tenants: Tenants['sights'] | undefined;
+  readonly pool: Pool['sights'] | undefined;
   readonly streams: number;
   /** `unknown` if the history exceeded the limit of the linearizability checker. */
   readonly history: 'linearizable' | 'unknown';
@@ -162,6 +166,7 @@ export class Simulation implements World {
   private readonly forking: Forking | undefined;
   private readonly running: Running | undefined;
   private readonly tenants: Tenants | undefined;
+  private readonly pool: Pool | undefined;
   private checks: (() => void)[] = [];
   private failure: Error | undefined;
   private steps = 0;
@@ -214,6 +219,7 @@ export class Simulation implements World {
     this.tenants = options.tenants
       ? new Tenants({ ...ofTenants, random: this.random.fork('tenants') })
       : undefined;
+    this.pool = options.pool ? new Pool({ ...ofTenants, random: this.random.fork('pool') }) : undefined;
     this.moves =
       isRegional && !options.tenants ? new Moves({ ...about, random: this.random.fork('moves') }) : undefined;
     // Forks would only slow down the search for a planted bug elsewhere.
@@ -253,6 +259,7 @@ export class Simulation implements World {
     this.workers?.start();
     this.forking?.start();
     this.running?.start();
+    this.pool?.start();
     if (this.tenants === undefined) this.indexing.start();
     this.traveler?.start();
     this.stranded?.start();
@@ -286,6 +293,7 @@ export class Simulation implements World {
       forks: this.forking?.sights,
       runs: this.running?.sights,
       tenants: this.tenants?.sights,
+      pool: this.pool?.sights,
       streams: this.watchers.reduce((sum, { streams }) => sum + streams, 0),
       history,
       moves: this.moves?.completed ?? 0,
@@ -371,6 +379,7 @@ export class Simulation implements World {
     this.forking?.end();
     this.running?.end();
     this.tenants?.end();
+    this.pool?.end();
     this.indexing.end();
     this.traveler?.end();
     this.stranded?.end();
@@ -384,6 +393,7 @@ export class Simulation implements World {
       (this.forking?.isDone ?? true) &&
       (this.running?.isDone ?? true) &&
       (this.tenants?.isDone ?? true) &&
+      (this.pool?.isDone ?? true) &&
       (this.stranded?.isDone ?? true) &&
       haveAppliedThrough(decided, this.rules, this.hosts);
     await this.until(hasProgressed, deadlineMs);

@@ -27,7 +27,7 @@ export interface TenantContext {
 /** Sends requests without an idempotency key, whose earlier tries must not take effect after the next request. */
 export class TenantCaller extends RunClient {
   constructor(
-    private readonly context: TenantContext,
+    private readonly context: Pick<TenantContext, 'world' | 'random'>,
     name: string,
   ) {
     super(context.world, context.random.fork(`requests of ${name}`), name);

@@ -5,7 +5,7 @@ import { TenantCaller, type TenantContext, type TenantSights } from './tenant-ca
 export const TENANT_PREFIX = 't/';
 const PATTERN = `${TENANT_PREFIX}*`;
 /** Is in the data of all tenants. */
-const MARK = '<tenant>';
+export const TENANT_MARK = '<tenant>';
 const MIN_CHANGES = 2;
 
 /**
@@ -40,7 +40,7 @@ export class Tenants {
 
   /** Checks the disks of all members. */
   judge(): void {
-    this.context.regionRule.checkOutside(MARK, this.allowed, this.context.members());
+    this.context.regionRule.checkOutside(TENANT_MARK, this.allowed, this.context.members());
   }
 
   private async run(): Promise<void> {
@@ -62,7 +62,7 @@ export class Tenants {
   }
 
   private addTenant(removedAfter?: number): void {
-    const tenant = new Tenant(this.context, `${TENANT_PREFIX}${this.tenants.length}`, MARK);
+    const tenant = new Tenant(this.context, `${TENANT_PREFIX}${this.tenants.length}`, TENANT_MARK);
     const life = this.operator.pause(100).then(() => tenant.run(() => this.isChanging, removedAfter));
     this.tenants.push(life.catch((error: unknown) => this.context.world.broken(error)));
   }
@@ -99,6 +99,6 @@ export class Tenants {
 
   private allow(regions: readonly string[]): void {
     this.allowed = regions;
-    this.context.regionRule.keepInside(MARK, regions);
+    this.context.regionRule.keepInside(TENANT_MARK, regions);
   }
 }
