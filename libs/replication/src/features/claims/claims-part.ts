@@ -29,6 +29,7 @@ export function claimsPart(context: NodeContext): ClaimsPart {
       router.tick();
     },
     drain: () => router.drain(),
+    stop: () => claims.stop(),
     leaderChanged: (group) => claims.leaderChanged(group),
     ownershipChanged: (replica) => claims.ownershipChanged(replica),
     peerChanged: (member, isConnected) => {

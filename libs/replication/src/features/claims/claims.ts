@@ -114,6 +114,10 @@ export class Claims {
     this.runDesks.get(replica)?.end(isLost);
   }
 
+  stop(): void {
+    for (const replica of this.runDesks.keys()) closeIn(this.runDesks, replica);
+  }
+
   /** Called periodically. */
   tick(): void {
     const { driver } = this.options;
