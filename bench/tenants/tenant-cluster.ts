@@ -38,7 +38,11 @@ export class TenantCluster {
   ) {}
 
   static async start(folder: string, tenants: number): Promise<TenantCluster> {
-    const environment = { MEMORY_LIMIT_BYTES: `${MEMORY_MIB}MiB`, RAFT_GROUPS: '3' };
+    const environment = {
+      MEMORY_LIMIT_BYTES: `${MEMORY_MIB}MiB`,
+      NODE_OPTIONS: `--max-old-space-size=${MEMORY_MIB / 2}`,
+      RAFT_GROUPS: '3',
+    };
     return new TenantCluster(tenants, await agentstateNodes(folder, environment));
   }
 

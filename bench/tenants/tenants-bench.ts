@@ -53,6 +53,8 @@ export async function tenantsBench({ tenants, rounds, seconds, print }: TenantsB
       const cells = [few, many, many / few].map((value) => value.toFixed(2));
       print(rowOf(figure, cells));
     }
+    if (clusters.some((cluster) => cluster.peakMib() > MEMORY_MIB))
+      throw new Error(`a node has used more than ${MEMORY_MIB} MiB of memory`);
   } finally {
     await Promise.all(clusters.map((cluster) => cluster.kill()));
     await scratch.clear();
