@@ -1,8 +1,9 @@
 import type { HistoryCutoff } from '#contracts';
-import { isCutOff, type NamespaceRow, nextTrimmed, readNamespace, type TimedPosition } from '#state-machine';
+import { isCutOff, type NamespaceRow, nextTrimmed, readNamespace } from '#state-machine';
 import type { NodeContext } from '../../cluster/node-context';
 import type { Replica } from '../../group/replica';
 import type { Reviewer } from '../reviews/group-review';
+import { Deadlines } from './deadlines';
 import { isSameLimit, type RetentionLimit, type RetentionLimits } from './retention-limits';
 
 export interface GroupRetentionOptions extends Pick<NodeContext, 'clock' | 'writer'> {
@@ -17,7 +18,6 @@ const CONCURRENT_TRIMS = 16;
 /** The steps of one namespace before others get their turn. */
 const STEPS_PER_TURN = 256;
 const PROPOSAL_TIMEOUT_MS = 10_000;
-const NEVER: TimedPosition = { seq: Infinity, tsMs: Infinity };
 
 /**
  * Gives each namespace of a group its own retention, during one term of a leader. The group compacts by the longest one.
@@ -25,8 +25,8 @@ const NEVER: TimedPosition = { seq: Infinity, tsMs: Infinity };
  */
 export class GroupRetention implements Reviewer {
   /** For each such namespace with history, the position and the time of the group at which its oldest change is due. */
-  private readonly deadlines = new Map<string, TimedPosition>();
-  private earliest = NEVER;
+  private readonly dueSeqs = new Deadlines();
+  private readonly dueTimes = new Deadlines();
   private reviewedWith: RetentionLimit;
   private hasSettings = false;
 
@@ -42,31 +42,28 @@ export class GroupRetention implements Reviewer {
 
   review(ns: string, row: NamespaceRow | undefined): void {
     const { limits, replica } = this.options;
-    this.deadlines.delete(ns);
     const own = limits.ofNamespace(ns);
-    if (row === undefined || isSameLimit(own, this.reviewedWith)) return;
-    const oldest = nextTrimmed(replica.store, row);
-    if (oldest === undefined) return;
-    const deadline = { seq: oldest.seq + own.retentionCommits, tsMs: oldest.tsMs + own.retentionMs };
-    this.deadlines.set(ns, deadline);
-    this.earliest = earlierOf(this.earliest, deadline);
+    const isShorter = row !== undefined && !isSameLimit(own, this.reviewedWith);
+    const oldest = isShorter ? nextTrimmed(replica.store, row) : undefined;
+    if (oldest === undefined) {
+      this.dueSeqs.delete(ns);
+      this.dueTimes.delete(ns);
+    } else {
+      this.dueSeqs.set(ns, oldest.seq + own.retentionCommits);
+      this.dueTimes.set(ns, oldest.tsMs + own.retentionMs);
+    }
   }
 
   async trimDue(): Promise<void> {
     const { limits, replica, writer, reviewAgain } = this.options;
+    const due = this.dueNames();
     // An outdated directory could lack a longer retention.
-    if (!this.hasSettings || this.isReached(this.earliest)) await writer.refreshed();
+    if (!this.hasSettings || due.length > 0) await writer.refreshed();
     this.hasSettings = true;
     const longest = limits.ofGroup(replica.group);
     if (!isSameLimit(longest, this.reviewedWith)) reviewAgain('*');
     this.reviewedWith = longest;
-    if (!limits.areByNamespace || !this.isReached(this.earliest)) return;
-    const due: string[] = [];
-    this.earliest = NEVER;
-    for (const [ns, deadline] of this.deadlines) {
-      this.earliest = earlierOf(this.earliest, deadline);
-      if (this.isReached(deadline)) due.push(ns);
-    }
+    if (!limits.areByNamespace) return;
     for (let from = 0; from < due.length; from += CONCURRENT_TRIMS)
       await Promise.all(due.slice(from, from + CONCURRENT_TRIMS).map((ns) => this.trim(ns)));
   }
@@ -97,12 +94,8 @@ export class GroupRetention implements Reviewer {
     };
   }
 
-  private isReached(deadline: TimedPosition): boolean {
+  private dueNames(): readonly string[] {
     const { commitSeq, time } = this.options.replica;
-    return isCutOff(deadline, { beforeMs: time.nowMs(), throughSeq: commitSeq });
+    return [...new Set([...this.dueSeqs.before(commitSeq + 1), ...this.dueTimes.before(time.nowMs())])];
   }
-}
-
-function earlierOf(left: TimedPosition, right: TimedPosition): TimedPosition {
-  return { seq: Math.min(left.seq, right.seq), tsMs: Math.min(left.tsMs, right.tsMs) };
 }
