@@ -44,7 +44,9 @@ export {
 export { TouchedRows, exportPlaces, readBack } from './moves/touched-rows';
 export {
   ownershipWrites,
+  readOwnership,
   readOwnerships,
+  scanOwnerships,
   writtenOwnerships,
   type Ownership,
   type OwnershipChanges,

@@ -55,11 +55,12 @@ export function readOwnership(reader: StateReader, ns: string): Ownership | unde
 
 /** Reads all ownerships: one for each namespace that was ever placed in this group or moved away from it. */
 export function readOwnerships(reader: StateReader): ReadonlyMap<string, Ownership> {
-  const found = new Map<string, Ownership>();
-  for (const [key, value] of reader.scan(prefixRange(Uint8Array.of(Table.ownerships)))) {
-    found.set(decodeUtf8(key, 1), decodeOwnership(value));
-  }
-  return found;
+  return new Map(scanOwnerships(reader));
+}
+
+export function* scanOwnerships(reader: StateReader): Generator<[ns: string, ownership: Ownership]> {
+  for (const [key, value] of reader.scan(prefixRange(Uint8Array.of(Table.ownerships))))
+    yield [decodeUtf8(key, 1), decodeOwnership(value)];
 }
 
 /** Changed rows by name; `undefined` stands for a deletion. */

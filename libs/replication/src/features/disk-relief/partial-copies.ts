@@ -1,6 +1,6 @@
 import { decodeCommand } from '#codec';
 import { EntryKind, type GroupId, type LogEntry, META_GROUP } from '#contracts';
-import { readApplied, readNamespace, readOwnerships, type StateReader } from '#state-machine';
+import { readApplied, readNamespace, scanOwnerships, type StateReader } from '#state-machine';
 import { isOnlyTarget } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import { StateDeleted } from '../../group/damaged-groups';
@@ -67,9 +67,12 @@ export class PartialCopies {
   private isPartialCopy(group: GroupId, state: StateReader): boolean {
     const { directory, log } = this.context;
     if (group === META_GROUP || group <= directory.homeGroups) return false;
-    const ownerships = [...readOwnerships(state)];
-    const isLoading = ownerships.every(([, ownership]) => ownership.state === 'loading');
-    if (!isLoading || !ownerships.some(([ns]) => readNamespace(state, ns) !== undefined)) return false;
+    let hasRows = false;
+    for (const [ns, ownership] of scanOwnerships(state)) {
+      if (ownership.state !== 'loading') return false;
+      hasRows ||= readNamespace(state, ns) !== undefined;
+    }
+    if (!hasRows) return false;
     const { appliedIndex } = readApplied(state);
     if (appliedIndex < (log.state(group)?.floorIndex ?? 0)) return false;
     for (const entry of entriesFrom(log, group, appliedIndex + 1)) if (mayEndLoading(entry)) return false;

@@ -1,5 +1,5 @@
 import { type CommitSeq, type MemberId, NO_MEMBER, StateError } from '#contracts';
-import { readNamespace, readOwnerships } from '#state-machine';
+import { readNamespace, readOwnership } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument } from '../../cluster/documents';
 import { isNoRoom } from '../../disk/no-room';
@@ -64,7 +64,7 @@ export class Arrivals {
       room.handedOver(ns);
     }
     const attempt = { document, target, copy, isHandedOver };
-    const hasAllRows = isHandedOver && readOwnerships(target.store).get(ns)?.isLoaded === true;
+    const hasAllRows = isHandedOver && readOwnership(target.store, ns)?.isLoaded === true;
     if (!hasAllRows) await this.copyWithinRoom(attempt);
     // Watchers have been sent positions of the old group for as long as it served the namespace.
     const seqFloor = await this.advance(attempt, 'released');

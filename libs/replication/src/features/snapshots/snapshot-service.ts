@@ -174,6 +174,7 @@ export class SnapshotService implements SnapshotOperations {
       throw moved();
     // All scans are opened in one turn, so that they show the same moment of this node.
     const dumps = held.map(({ store, ownership }) => {
+      if (ns !== undefined) return openDump(store, { ns, isServed: () => routing.mayServe(ns) });
       // A namespace may move while the client reads. Only the group that served it at this moment has its rows.
       const opened = ownership.copy();
       // Without a recorded state, a namespace has never moved, even if the group has just closed its prefix.
