@@ -3,6 +3,9 @@
  * tenants. Method: more tenants than a page of a review or a report has, and spies on the reads of their state.
  */
 import { allFieldIndexes, readNamespace, Table } from '#state-machine';
+import { Directory } from '../../../libs/replication/src/cluster/directory';
+import { RegionPlanner } from '../../../libs/replication/src/features/regions/region-planner';
+import { NamespaceOwnership } from '../../../libs/replication/src/group/namespace-ownership';
 import { until } from '../../../tools/launcher/until';
 import { RunsApi } from './runs-api';
 import { startTestServer, testEnvironment, type TestServer } from './test-server';
@@ -103,3 +106,35 @@ it('finds the fullest tenant and the runs after a restart, and then reads no idl
     return !keys.some(([table]) => ofTenants.includes(table));
   });
 });
+
+it('reads no document of an idle tenant, periodically or for another tenant', async () => {
+  const plans = jest.spyOn(RegionPlanner.prototype, 'plan');
+  const lookups = jest.spyOn(Directory.prototype, 'settingsOf');
+  test = await startTestServer();
+  await configure('t-*', { reads: 'lease' });
+  const own = { history_retention_seconds: 3_600, home_region: 'local', reads: 'lease' };
+  await Promise.all(TENANTS.map((ns) => configure(ns, own)));
+  const nextCheck = async (): Promise<void> => {
+    plans.mockClear();
+    await until('a check of the balancer', () => plans.mock.calls.length > 0);
+  };
+  await nextCheck();
+
+  // The report of the home regions has the first hundred.
+  const idle = new Set(TENANTS.toSorted().slice(100));
+  const read = new Set<string>();
+  const { namespaces } = lookups.mock.contexts.at(-1) as Directory;
+  for (const ns of idle) {
+    const document = namespaces.get(ns)!;
+    for (const [key, value] of Object.entries(document))
+      Object.defineProperty(document, key, { get: (): unknown => read.add(ns) && value });
+  }
+  const copies = jest.spyOn(NamespaceOwnership.prototype, 'copy');
+  await configure('other', { max_qps: 100 });
+  await put('other');
+  for (const path of ['/admin/cluster', '/v1/namespaces?prefix=other', '/admin/dump?ns=other'])
+    expect([path, (await test.send('GET', path)).status]).toEqual([path, 200]);
+  await nextCheck();
+  expect([...read]).toEqual([]);
+  expect(copies).not.toHaveBeenCalled();
+}, 60_000);

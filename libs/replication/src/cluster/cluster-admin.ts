@@ -95,7 +95,7 @@ export class ClusterAdmin implements ClusterOperations {
     const damaged = statuses.flatMap(({ damaged = [], member }) =>
       damaged.map((one) => ({ member, ...one })),
     );
-    const placed = [...directory.namespaces.values()].filter(({ dropped }) => !dropped);
+    const placed = [...directory.cohorts].filter(({ dropped }) => !dropped);
     const documents = [...directory.groups.values()].filter((document) => !hasEnded(document, directory));
     const wantedGroups = documents.map(({ group }) => group);
     const groups = [...new Set([...wantedGroups, ...replicas.map(({ group }) => group)])];
@@ -119,7 +119,10 @@ export class ClusterAdmin implements ClusterOperations {
           const leaders = held.filter(({ role }) => role === 'leader');
           const leader = leaders.sort((left, right) => right.term - left.term)[0];
           const wanted = directory.groups.get(group);
-          const namespaces = placed.filter((document) => document.group === group).length;
+          const namespaces = placed.reduce(
+            (sum, cohort) => sum + (cohort.group === group ? cohort.size : 0),
+            0,
+          );
           const { loads } = statuses.find((status) => status.member === leader?.member) ?? {};
           const load = loads?.find((one) => one.group === group);
           const damage = damaged.filter((one) => one.group === group);

@@ -3,6 +3,7 @@ import { evaluateRead, newestChange, type StateReader } from '#state-machine';
 import { DEFAULT_GROUP, homeGroupIds, homeOf } from '../group/default-group';
 import { homeAmong } from '../group/home-rules';
 import { isPattern, prefixOf } from '../group/prefix-map';
+import { type Cohort, Cohorts } from './cohorts';
 import type { FoundingMember } from './identity';
 import {
   META_NAMESPACES,
@@ -38,9 +39,7 @@ export class Directory {
   private readonly holdersByGroup = new Map<GroupId, readonly MemberId[]>();
   private readonly namespacesByName = new Map<string, Versioned<NamespaceDocument>>();
   private readonly unsettledNames = new Set<string>();
-  private readonly homeRegions = new Map<string, string>();
-  private readonly leasedNames = new Set<string>();
-  private readonly retainedNames = new Set<string>();
+  private readonly sortedDocuments = new Cohorts();
   private readonly documentsByGroup = new Map<GroupId, number>();
   private readonly forksByOrigin = new Map<string, number>();
   private readonly marks = new Map<string, CommitSeq>();
@@ -76,12 +75,19 @@ export class Directory {
     return this.namespacesByName.get(ns)?.group ?? this.homeOf(ns);
   }
 
-  /** Returns the groups that may serve namespaces with a prefix. Reads all documents. */
+  /** Returns the groups that may serve namespaces with a prefix. */
   groupsUnder(prefix: string): ReadonlySet<GroupId> {
     const groups = new Set(this.patterns.homesOf(prefix) ?? homeGroupIds(this.homeGroups));
     for (const { homes = [] } of this.patterns.below(prefix)) for (const home of homes) groups.add(home);
-    for (const { ns, group } of this.namespacesByName.values()) if (ns.startsWith(prefix)) groups.add(group);
+    for (const cohort of this.cohorts)
+      if (cohort.names(prefix).next().done !== true) groups.add(cohort.group);
     return groups;
+  }
+
+  /** Yields the documents of the namespaces with a prefix, and reads no others. */
+  *documentsUnder(prefix: string): Generator<Versioned<NamespaceDocument>> {
+    for (const cohort of this.cohorts)
+      for (const ns of cohort.names(prefix)) yield this.namespacesByName.get(ns)!;
   }
 
   /** Returns the effective settings: each comes from the namespace itself, else from the longest pattern that has it. */
@@ -162,19 +168,9 @@ export class Directory {
     }
   }
 
-  /** The namespaces whose settings name a home region, with that region. */
-  get homed(): ReadonlyMap<string, string> {
-    return this.homeRegions;
-  }
-
-  /** The namespaces whose reads use the leader's lease. */
-  get leased(): ReadonlySet<string> {
-    return this.leasedNames;
-  }
-
-  /** The namespaces with their own retention in seconds or commits. */
-  get retained(): ReadonlySet<string> {
-    return this.retainedNames;
+  /** The names of {@link namespaces}, by the traits of their documents. */
+  get cohorts(): Iterable<Cohort> {
+    return this.sortedDocuments;
   }
 
   /** Returns the voters of a group, a shard of this node first. Until it has a document, these are the initial members. */
@@ -207,7 +203,12 @@ export class Directory {
   /** Reads all documents again. */
   refresh(reader: StateReader): void {
     this.refreshNodesAndGroups(reader);
-    for (const ns of this.namespacesByName.keys()) this.forgetNamespace(ns);
+    this.namespacesByName.clear();
+    this.sortedDocuments.clear();
+    this.unsettledNames.clear();
+    this.documentsByGroup.clear();
+    this.forksByOrigin.clear();
+    this.changes += 1;
     this.marks.clear();
     this.deletedThrough = newestChange(reader, META_NAMESPACES.namespaces);
     this.patterns.clear();
@@ -253,24 +254,20 @@ export class Directory {
   private takeNamespace(document: Versioned<NamespaceDocument>): void {
     this.forgetNamespace(document.ns);
     this.namespacesByName.set(document.ns, document);
+    this.sortedDocuments.add(document);
     this.count(document, 1);
     const { movingTo, erasing, scrubbing } = document;
     if (movingTo !== undefined || erasing.length + scrubbing.length > 0) this.unsettledNames.add(document.ns);
-    const { homeRegion, reads, retention } = document.settings;
-    if ((retention.seconds ?? retention.commits) !== undefined) this.retainedNames.add(document.ns);
-    if (reads === 'lease') this.leasedNames.add(document.ns);
-    if (homeRegion !== undefined) this.homeRegions.set(document.ns, homeRegion);
   }
 
   private forgetNamespace(ns: string): void {
     const document = this.namespacesByName.get(ns);
-    if (document !== undefined) this.count(document, -1);
-    this.namespacesByName.delete(ns);
-    this.unsettledNames.delete(ns);
-    this.leasedNames.delete(ns);
-    this.homeRegions.delete(ns);
-    this.retainedNames.delete(ns);
     this.changes += 1;
+    if (document === undefined) return;
+    this.namespacesByName.delete(ns);
+    this.sortedDocuments.delete(document);
+    this.count(document, -1);
+    this.unsettledNames.delete(ns);
   }
 
   private count({ group, movingTo, settings }: NamespaceDocument, by: 1 | -1): void {

@@ -7,8 +7,8 @@ import {
   type NamespacePattern,
 } from '#contracts';
 import { homeGroupIds, nameInHome } from '../group/default-group';
+import type { Cohort } from './cohorts';
 import type { Directory } from './directory';
-import type { NamespaceDocument } from './documents';
 import { isGivenUp } from './groups-in-use';
 import { overlaps } from './patterns';
 
@@ -64,21 +64,18 @@ export class RouteTable implements Routing {
       );
       for (const home of mayMatch ? homes : []) if (this.mayReach(home)) groups.set(home, nameInHome(home));
     }
-    for (const { ns, group } of this.candidates(patterns)) {
-      if (groups.has(group) || !this.mayReach(group)) continue;
-      if (matchesPattern(ns, patterns) && this.mayServe(ns)) groups.set(group, ns);
+    for (const cohort of this.directory.cohorts) {
+      if (groups.has(cohort.group) || !this.mayReach(cohort.group)) continue;
+      const [first] = this.servedAmong(cohort, patterns);
+      if (first !== undefined) groups.set(cohort.group, first);
     }
     return groups;
   }
 
   placedIn(group: GroupId, patterns: readonly NamespacePattern[]): readonly string[] {
-    const placed = [...this.candidates(patterns)].filter((one) => one.group === group);
-    return placed
-      .map(({ ns }) => ns)
-      .filter(
-        (ns) =>
-          matchesPattern(ns, patterns) && this.mayServe(ns) && !ns.startsWith(RESERVED_NAMESPACE_PREFIX),
-      );
+    return [...this.directory.cohorts]
+      .flatMap((cohort) => (cohort.group === group ? [...this.servedAmong(cohort, patterns)] : []))
+      .filter((ns) => !ns.startsWith(RESERVED_NAMESPACE_PREFIX));
   }
 
   movingAmong(patterns: readonly NamespacePattern[]): readonly string[] {
@@ -114,11 +111,13 @@ export class RouteTable implements Routing {
     return !isMoving && !directory.patterns.pending().some(({ prefix }) => ns.startsWith(prefix));
   }
 
-  /** Returns the documents that may match. Exact names, as in the token of one tenant, need no search. */
-  private candidates(patterns: readonly NamespacePattern[]): Iterable<NamespaceDocument> {
-    const { namespaces } = this.directory;
-    if (patterns.some(({ isPrefix }) => isPrefix)) return namespaces.values();
-    return patterns.flatMap(({ text }) => namespaces.get(text) ?? []);
+  /** Yields the matching names that this node may serve, once for each pattern that matches. */
+  private *servedAmong(cohort: Cohort, patterns: readonly NamespacePattern[]): Generator<string> {
+    for (const { text, isPrefix } of patterns)
+      for (const ns of cohort.names(text)) {
+        if (!isPrefix && ns !== text) break;
+        if (this.mayServe(ns)) yield ns;
+      }
   }
 
   private mayReach(group: GroupId): boolean {

@@ -58,7 +58,7 @@ export class StrandedLeaders {
       this.isRunning = this.remaining > 0 && attempts > 0;
       if (!this.isRunning) return;
       const leader = this.leader();
-      if (leader?.node?.directory.leased.has(OBJECTS) === true) return this.strandSoon(leader);
+      if (leader?.node?.directory.settingsOf(OBJECTS)?.reads === 'lease') return this.strandSoon(leader);
       if (leader !== undefined) this.turnLeaseOn(leader);
       this.search(LOOK_EVERY_MS, attempts - 1);
     });

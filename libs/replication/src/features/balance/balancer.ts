@@ -13,7 +13,7 @@ import type { BalancerMode, BalancerReport, GroupLoad } from '../../protocol/bal
 import { SCALING_LEVEL } from '../../protocol/levels';
 import { type NodeStatus, withBrokenLinks } from '../../protocol/node-status';
 import type { NamespaceAdmin } from '../namespaces/namespace-admin';
-import type { RegionPlan, RegionStep } from '../regions/region-plan';
+import { type RegionPlan, type RegionStep, REPORTED_HOMES } from '../regions/region-plan';
 import type { RegionPlanner } from '../regions/region-planner';
 import type { SnapshotOperations } from '../snapshots/snapshot-operations';
 import { ledLoads, ledWrites, nextHandover } from './leader-balance';
@@ -46,7 +46,6 @@ const RESTING_CHECKS = 120;
 /** After a group has formed, this many checks follow at once, so that leaders settle before clients depend on them. */
 const EARLY_CHECKS = 3;
 const REPORTED_STEPS = 10;
-const REPORTED_HOMES = 100;
 
 /**
  * Places leaders and namespaces, on the leader of the meta group. It first brings them to their home regions, and then

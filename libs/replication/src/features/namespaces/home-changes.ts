@@ -98,7 +98,7 @@ export class HomeChanges {
   private missingRows(replica: Replica, prefix: string): readonly Row[] {
     const { directory } = this.options;
     const rows: Row[] = [];
-    for (const { ns, group, generation } of directory.namespaces.values()) {
+    for (const { ns, group, generation } of directory.documentsUnder(prefix)) {
       if (!this.belongsTo(ns, prefix) || replica.ownership.get(ns) !== undefined) continue;
       if (group === replica.group) rows.push({ ns, generation, state: 'owned' });
       else if (directory.homeOf(ns) === replica.group) rows.push({ ns, generation, state: 'released' });

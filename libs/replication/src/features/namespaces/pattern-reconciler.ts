@@ -119,7 +119,7 @@ export class PatternReconciler {
     const matches = ({ ns }: NamespaceDocument): boolean => ns.startsWith(pattern.prefix);
     let queue = this.queues.get(pattern) ?? [];
     if (queue.length === 0) {
-      const documents = [...directory.namespaces.values()].filter(matches);
+      const documents = [...directory.documentsUnder(pattern.prefix)];
       queue = documents.filter((document) => !this.obeys(document)).map(({ ns }) => ns);
       this.queues.set(pattern, queue);
     }

@@ -21,8 +21,8 @@ export function refuseConflictingPins(name: string, settings: NamespaceSettings,
   const prefix = prefixOf(name);
   const outside = [
     ...directory.patterns.below(prefix).map((inner) => ({ ...inner, ns: patternOf(inner.prefix) })),
-    ...directory.namespaces.values(),
-  ].find((inner) => inner.ns.startsWith(prefix) && !isWithin(namedRegions(inner.settings), settings.regions));
+    ...directory.documentsUnder(prefix),
+  ].find((inner) => !isWithin(namedRegions(inner.settings), settings.regions));
   if (outside === undefined) return;
   throw new StateError(
     'conflict',

@@ -88,10 +88,9 @@ export class PrefixScrubbings {
   }
 
   private wasVisited(prefix: string, group: GroupId): boolean {
-    const { namespaces, groups } = this.context.directory;
-    for (const { ns, visited } of namespaces.values())
-      if (ns.startsWith(prefix) && visited.includes(group)) return true;
-    return groups.get(group)?.hasRemoved === true;
+    const { directory } = this.context;
+    for (const { visited } of directory.documentsUnder(prefix)) if (visited.includes(group)) return true;
+    return directory.groups.get(group)?.hasRemoved === true;
   }
 
   private async finish(pattern: StoredPattern, done: PrefixScrubbing): Promise<void> {
@@ -116,15 +115,15 @@ export class PrefixScrubbings {
   }
 }
 
-/** Adds the groups that may have bytes outside the pattern's own pin. Reads all documents. */
+/** Adds the groups that may have bytes outside the pattern's own pin. */
 export function withScrubbings(pattern: StoredPattern, directory: Directory): StoredPattern {
   const { prefix, settings, scrubbing = [] } = pattern;
   if (settings.regions === undefined) return pattern;
   const related = [...directory.patterns.values()].filter((other) => overlaps(other.prefix, prefix));
   const used = new Set(related.flatMap(({ formerHomes = [] }) => formerHomes));
   for (const { group, hasRemoved } of directory.groups.values()) if (hasRemoved) used.add(group);
-  for (const { ns, group, erasing, visited } of directory.namespaces.values())
-    if (ns.startsWith(prefix)) for (const holder of [group, ...erasing, ...visited]) used.add(holder);
+  for (const { group, erasing, visited } of directory.documentsUnder(prefix))
+    for (const holder of [group, ...erasing, ...visited]) used.add(holder);
   for (const { group } of scrubbing) used.delete(group);
   const due = groupsOutside(settings.regions, { ns: prefix, visited: [...used] }, directory);
   return { ...pattern, scrubbing: [...scrubbing, ...due.map((group) => ({ group, index: logIndex(0) }))] };

@@ -9,6 +9,8 @@ export interface Home {
   readonly isFixed: boolean;
   /** The group that serves the namespace, or that it is moving to. */
   readonly group: GroupId;
+  /** The number of further namespaces with the same home and group that this one stands for. */
+  readonly omitted?: number | undefined;
 }
 
 /** Whether a leader in this region is as good for the namespace as one in its home. */
@@ -28,7 +30,8 @@ export function decidingHome(
 ): Home | undefined {
   const fixed = homes.filter(({ isFixed }) => isFixed);
   const voting = fixed.length > 0 ? fixed : homes;
-  const votes = (region: string | undefined): number => voting.filter((home) => suits(home, region)).length;
+  const votes = (region: string | undefined): number =>
+    voting.filter((home) => suits(home, region)).reduce((sum, { omitted = 0 }) => sum + 1 + omitted, 0);
   // Sorted by name, so that a tie has the same result in every check.
   const regions = [...new Set(voting.map(({ region }) => region))].sort();
   const [best] = regions.sort((left, right) => votes(right) - votes(left));

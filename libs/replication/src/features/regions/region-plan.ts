@@ -37,6 +37,7 @@ export interface Situation {
 /** A follower in another region is a round trip behind, which is many entries under load. */
 const KEEPS_UP_ENTRIES = 5_000;
 const COPIES_PER_CHECK = 4;
+export const REPORTED_HOMES = 100;
 /** A moved namespace keeps a document on every node. Clients must not be able to cause any number of them. */
 const MOST_DOCUMENTS = 10_000;
 
@@ -82,7 +83,10 @@ export class RegionPlan {
 
   /** Whether a namespace may move to a group that this region leads. */
   mayServe(ns: string, region: string): boolean {
-    const { homes, likely, suits } = this.situation;
+    const { directory, homes, likely, suits } = this.situation;
+    // `homes` only has a sample of the fixed ones.
+    const fixed = directory.settingsOf(ns)?.homeRegion;
+    if (fixed !== undefined) return region === fixed;
     const home = [...homes, ...likely].find((one) => one.ns === ns);
     return home === undefined || suits(home, region);
   }

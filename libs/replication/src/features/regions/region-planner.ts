@@ -1,4 +1,5 @@
 import type { GroupId } from '#contracts';
+import type { Cohort } from '../../cluster/cohorts';
 import type { Directory } from '../../cluster/directory';
 import type { NamespaceSettings } from '../../cluster/documents';
 import { homeGroupIds } from '../../group/default-group';
@@ -7,7 +8,7 @@ import { REGIONS_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
 import { CallerHomes } from './caller-homes';
 import type { Home } from './group-regions';
-import { RegionPlan } from './region-plan';
+import { RegionPlan, REPORTED_HOMES } from './region-plan';
 
 /** A transfer that fails stalls writes for an election timeout, so the wait before a repetition doubles, up to this. */
 const LONGEST_WAIT_CHECKS = 12;
@@ -25,7 +26,7 @@ export class RegionPlanner {
 
   /** Whether an operator has set the home region of any namespace or pattern. */
   get hasFixedHomes(): boolean {
-    return this.directory.homed.size > 0 || this.patternHomes().length > 0;
+    return this.homedCohorts().length > 0 || this.patternHomes().length > 0;
   }
 
   /** `obstacle` is the reason why no data may be copied now. */
@@ -39,8 +40,10 @@ export class RegionPlanner {
     if (followsCallers && directory.commandLevel >= REGIONS_LEVEL) callers.add(statuses);
     else callers.clear();
     // Below a pattern, only the namespaces with callers move to another group for their home.
-    const names = new Set([...directory.homed.keys(), ...callers.decided.map(({ ns }) => ns)]);
-    const fixed = [...names].flatMap((ns) => fixedHome(ns, directory.settingsOf(ns)));
+    const called = callers.decided
+      .filter(({ ns }) => directory.namespaces.get(ns)?.settings.homeRegion === undefined)
+      .flatMap(({ ns }) => fixedHome(ns, directory.settingsOf(ns)));
+    const fixed = [...this.homedCohorts().flatMap((cohort) => this.sampleOf(cohort)), ...called];
     const unfixed = ({ ns }: { ns: string }): boolean => directory.settingsOf(ns)?.homeRegion === undefined;
     const likely = callers.likely.filter(unfixed).map((home) => ({ ...home, reason: '' }));
     const isNear = this.nearness(statuses);
@@ -63,6 +66,19 @@ export class RegionPlanner {
   /** Another node plans now. The counts would be outdated by the time this one does again. */
   reset(): void {
     this.callers.clear();
+  }
+
+  private homedCohorts(): readonly Cohort[] {
+    return [...this.directory.cohorts].filter(({ homeRegion }) => homeRegion !== undefined);
+  }
+
+  /** All namespaces of a cohort need the same steps, and leave it as they move. So a check only needs enough for a report. */
+  private sampleOf(cohort: Cohort): readonly Omit<Home, 'group' | 'isFixed'>[] {
+    const names: string[] = [];
+    for (const ns of cohort.names()) if (names.push(ns) === REPORTED_HOMES) break;
+    return names
+      .flatMap((ns) => fixedHome(ns, this.directory.settingsOf(ns)))
+      .map((home, at) => (at === 0 ? { omitted: cohort.size - names.length, ...home } : home));
   }
 
   /** A pattern stands for all its namespaces in each of its home groups. */

@@ -46,7 +46,7 @@ export function regionsPart(
 function leasedGroups(directory: Directory): ReadonlySet<GroupId> {
   const patterns = [...directory.patterns.values()].filter(({ settings }) => settings.reads === 'lease');
   return new Set([
-    ...[...directory.leased].map((ns) => directory.groupOf(ns)),
+    ...[...directory.cohorts].filter(({ reads }) => reads === 'lease').map(({ group }) => group),
     ...patterns.flatMap(({ prefix }) => [...directory.groupsUnder(prefix)]),
   ]);
 }

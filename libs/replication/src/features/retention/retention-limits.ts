@@ -35,14 +35,11 @@ export class RetentionLimits {
 
   private findLongest(): void {
     const { directory } = this;
-    const { patterns, namespaces, groups, documentCounts } = directory;
+    const { patterns, cohorts, groups, documentCounts } = directory;
     this.changes = directory.namespaceChanges;
     this.longest.clear();
-    for (const ns of directory.retained) {
-      const document = namespaces.get(ns);
-      for (const group of [document?.group, document?.movingTo])
-        if (group !== undefined) this.extend(group, this.ofNamespace(ns));
-    }
+    for (const { group, movingTo, retention } of cohorts)
+      for (const holder of [group, movingTo ?? group]) this.extend(holder, this.limitOf(retention));
     for (const { prefix } of patterns.values()) {
       const limit = this.limitOf(patterns.settingsOf(prefix)?.retention);
       const homes = patterns.homesOf(prefix) ?? [...groups.keys()].filter((group) => directory.isHome(group));

@@ -35,7 +35,7 @@ export class GroupReview {
 
   constructor(
     private readonly replica: Replica,
-    private readonly directory: Pick<Directory, 'namespaces'>,
+    private readonly directory: Pick<Directory, 'cohorts'>,
     kinds: readonly NewReviewer[],
   ) {
     this.term = replica.term;
@@ -99,10 +99,12 @@ export class GroupReview {
     }
     // A namespace with settings of its own may have no data yet.
     let count = 0;
-    for (const { ns, group, dropped } of directory.namespaces.values()) {
-      if (dropped || group !== replica.group || !ns.startsWith(prefix)) continue;
-      if (readNamespace(replica.store, ns) === undefined) this.review(ns, undefined);
-      if (++count % PAGE_NAMESPACES === 0) yield;
+    for (const cohort of directory.cohorts) {
+      if (cohort.dropped || cohort.group !== replica.group) continue;
+      for (const ns of cohort.names(prefix)) {
+        if (readNamespace(replica.store, ns) === undefined) this.review(ns, undefined);
+        if (++count % PAGE_NAMESPACES === 0) yield;
+      }
     }
   }
 

@@ -1,4 +1,5 @@
 import { writtenNames } from '#state-machine';
+import type { Directory } from '../../cluster/directory';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import type { Replica } from '../../group/replica';
@@ -28,7 +29,7 @@ export function searchPart({ directory, driver }: NodeContext): SearchPart {
   };
   return {
     operations: {
-      *indexedInAdvance(among = directory.namespaces.keys()) {
+      *indexedInAdvance(among = withOwnSearch(directory)) {
         for (const ns of among) {
           // Clients can create many forks, and any number of namespaces under a pattern.
           const own = directory.namespaces.get(ns);
@@ -55,4 +56,8 @@ export function searchPart({ directory, driver }: NodeContext): SearchPart {
     replicaGone: () => report(['*']),
     directoryChanged: (change) => report(configuredNames(change)),
   };
+}
+
+function* withOwnSearch({ cohorts }: Directory): Generator<string> {
+  for (const cohort of cohorts) if (cohort.hasOwnSearch) yield* cohort.names();
 }
