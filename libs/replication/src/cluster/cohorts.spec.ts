@@ -24,7 +24,7 @@ test('changes between two names neither skip nor repeat a name', () => {
   const names: string[] = [];
   for (const ns of [...cohorts][0]!.names()) {
     names.push(ns);
-    if (ns === 'b') cohorts.add(documentOf('a'));
+    if (names.length === 1) cohorts.add(documentOf('a'));
     if (ns === 'c') cohorts.delete(documentOf('c'));
   }
   expect(names).toEqual(['b', 'c', 'd', 'e']);
