@@ -91,6 +91,8 @@
           stopped_runs: 1
           streams: [s]
           more_streams: false
+          skipped_threads: [thread/t]
+          more_skipped_threads: false
   calls:
     - { call: rewind, ns: a, options: { at_seq: 0 }, result: *rewind }
 

@@ -42,7 +42,16 @@ export interface RewindReport {
   /** The first streams that have changed since that moment. They stay as they are. */
   readonly streams: readonly string[];
   readonly hasMoreStreams: boolean;
+  /** The first threads that stay as they are, because their state of that moment needs a stream that is gone. */
+  readonly skippedThreads: readonly string[];
+  readonly hasMoreSkippedThreads: boolean;
 }
 
-export type RewindResult =
-  { readonly kind: 'rewinding' } | { readonly kind: 'rewound'; readonly report: RewindReport };
+export interface RewoundResult {
+  readonly kind: 'rewound';
+  readonly report: RewindReport;
+  /** Only in the idempotency record: the position of one change of each skipped thread. */
+  readonly skipped?: readonly { readonly seq: number; readonly operation: number }[];
+}
+
+export type RewindResult = { readonly kind: 'rewinding' } | RewoundResult;

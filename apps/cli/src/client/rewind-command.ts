@@ -36,5 +36,8 @@ function* describe(ns: string, rewind: Rewind): Generator<string> {
   if (rewind.stopped_runs > 0) yield `stopped runs: ${rewind.stopped_runs}`;
   for (const id of rewind.streams) yield `not rewound: the stream ${id}`;
   if (rewind.more_streams) yield 'not rewound: further streams';
+  for (const thread of rewind.skipped_threads)
+    yield `not rewound: ${thread}, which would need a deleted stream`;
+  if (rewind.more_skipped_threads) yield 'not rewound: further threads';
   yield `to undo: agentstate rewind ${ns} --at-seq ${rewind.undo_seq}`;
 }

@@ -19,8 +19,9 @@ import { Rules } from '../rows/rules-row';
 import type { CommitContext } from '../runs/runs-commit';
 import type { Steps } from '../store/steps';
 import type { RewindContext } from './context';
-import { extendPlan, hasPlanRows, takePlanned } from './plan';
+import { checkThreads, extendPlan, hasPlanRows, takePlanned } from './plan';
 import { writeReversals } from './reversal';
+import { withThreadNames } from './skipped-threads';
 import { stopRuns } from './stopped-runs';
 
 export function applyRewind(state: BatchState, command: RewindCommand, tsMs: number): Applied {
@@ -31,7 +32,7 @@ export function applyRewind(state: BatchState, command: RewindCommand, tsMs: num
   const recorded = (end: RewindEnd): Applied | undefined =>
     recordedOutcome(state, recordOf(command.ns, request, end), tsMs);
   const result = recorded('rewound');
-  if (result) return result;
+  if (result) return reported(state, command.ns, result);
   // A refusal only reaches the request that waits for it. A retry begins again, because the quota may be higher by then.
   if (atSeq === undefined) return recorded('refused') ?? done(state);
 
@@ -44,16 +45,25 @@ export function applyRewind(state: BatchState, command: RewindCommand, tsMs: num
   const undoSeq = (state.counters.commitSeq + 1) as CommitSeq;
   state.counters.commitSeq = undoSeq;
   const counts = { added: 0, changed: 0, removed: 0, expired: 0, stoppedRuns: 0 };
+  const lists = { streams: [], hasMoreStreams: false, skippedThreads: [], hasMoreSkippedThreads: false };
   const rewind: Rewind = {
-    phase: 'planning',
+    phase: 'threads',
     growth: { objects: 0, bytes: 0 },
     unwrittenBytes: 0,
-    report: { atSeq, undoSeq, ...counts, streams: [], hasMoreStreams: false },
+    report: { atSeq, undoSeq, ...counts, ...lists },
+    skipped: [],
     request,
     provenance,
   };
   state.rows.put(rewindKey(ns.number), encodeRewind(rewind));
   return done(state, { kind: 'rewinding' });
+}
+
+function reported(state: BatchState, ns: string, recorded: Applied): Applied {
+  const { outcome } = recorded;
+  if (outcome.kind !== 'done' || outcome.results[0]?.kind !== 'rewound') return recorded;
+  const report = withThreadNames(state, ns, outcome.results[0]);
+  return unchanged({ ...outcome, results: [{ kind: 'rewound', report }] });
 }
 
 function refuseToBegin({ rows }: BatchState, ns: OpenNamespace, atSeq: number): Applied | undefined {
@@ -84,6 +94,9 @@ export function* applyRewindStep(command: RewindStepCommand, commit: CommitConte
 
 function* continuePhase(context: RewindContext): Steps<readonly ChangeBatch[]> {
   switch (context.rewind.phase) {
+    case 'threads':
+      yield* checkThreads(context);
+      return [];
     case 'planning':
       yield* extendPlan(context);
       return [];
@@ -100,10 +113,10 @@ function* continuePhase(context: RewindContext): Steps<readonly ChangeBatch[]> {
 }
 
 function finish({ state, ns, rewind, tsMs }: RewindContext): void {
-  const { refusal, report, request } = rewind;
+  const { refusal, report, request, skipped } = rewind;
   const result = refusal
     ? rejected(refusal.code, refusal.detail, refusal.extras)
-    : done(state, { kind: 'rewound', report });
+    : done(state, { kind: 'rewound', report, skipped });
   recordOutcome(state, recordOf(ns.name, request, refusal ? 'refused' : 'rewound'), tsMs, result);
   state.rows.delete(rewindKey(ns.number));
 }

@@ -1,9 +1,10 @@
 // The plan of a rewind has a row for each object to write, which names the object's first change after the moment. The rows
 // are ordered like the versions that they restore, because clients list and rank objects by their commit positions.
-import { ByteReader } from '#codec';
+import { ByteReader, decodeUtf8 } from '#codec';
 import { LIMITS, RUN_IDS } from '#contracts';
 import { isIdOfRuns } from '../batch/batch-state';
 import { changedStreams, ChangeRow } from '../rows/change-row';
+import { threadOf } from '../rows/conversations';
 import { type ChangePosition, planKey } from '../rows/rewind-rows';
 import { ChangeKind, Table } from '../store/format';
 import {
@@ -19,19 +20,46 @@ import type { Steps } from '../store/steps';
 import { inPages } from '../store/pages';
 import type { RewindContext } from './context';
 import { reversalOf, storedBytes } from './reversal';
+import { isOfSkippedThread, lacksStream, skipThread } from './skipped-threads';
 
 /** The work of examining one change or row of the plan, beyond that of its rows. Fixed, because logs are replayed. */
 const CHANGE_BYTES = 1_024;
 /** A scan costs much more than the rows that it returns. */
 const SEEK_BYTES = 2_048;
 
-/** Examines the next changes between the moment and the start of the rewind. */
+/** Finds the threads to skip. That precedes the plan, because any object of a thread can be the reason. */
+export function* checkThreads(context: RewindContext): Steps<void> {
+  const { rewind } = context;
+  yield* examineChanges(context, (change, position) => {
+    const hasEndedVersionOfMoment = change.endedSeq !== 0 && change.endedSeq <= rewind.report.atSeq;
+    if (!hasEndedVersionOfMoment || threadOf(decodeUtf8(change.id)) === undefined) return;
+    if (isOfSkippedThread(context, change)) return;
+    const { restored } = reversalOf(context, change);
+    if (restored && lacksStream(context, restored)) skipThread(context, change, position);
+  });
+  if (rewind.next === undefined) rewind.phase = 'planning';
+}
+
 export function* extendPlan(context: RewindContext): Steps<void> {
-  const { state, ns, rewind } = context;
+  const { rewind } = context;
+  const streams = new Set(rewind.report.streams);
+  yield* examineChanges(context, (change, position) => {
+    if (change.kind === ChangeKind.streams) return noteStreams(context, streams, change);
+    if (isIdOfRuns(change.id) || isOfSkippedThread(context, change)) return;
+    if (isFirstChange(context, change, position)) planObject(context, change, position);
+  });
+  rewind.report.streams = [...streams];
+  if (rewind.next === undefined) rewind.phase = 'planned';
+}
+
+/** Examines the next changes between the moment and the start of the rewind, until the budget is spent. */
+function* examineChanges(
+  { state, ns, rewind }: RewindContext,
+  examine: (change: ChangeRow, position: ChangePosition) => void,
+): Steps<void> {
   const { atSeq, undoSeq } = rewind.report;
   const { seq, operation } = rewind.next ?? { seq: atSeq + 1, operation: 0 };
   const range = { gte: changeKey(ns.number, seq, operation), lt: changeKey(ns.number, undoSeq + 1, 0) };
-  const streams = new Set(rewind.report.streams);
   rewind.next = undefined;
   for (const [key, row] of inPages(state.rows, range)) {
     if (state.takePause()) yield;
@@ -41,13 +69,8 @@ export function* extendPlan(context: RewindContext): Steps<void> {
       break;
     }
     state.spend(CHANGE_BYTES + row.length);
-    const change = new ChangeRow(row);
-    if (change.kind === ChangeKind.streams) noteStreams(context, streams, change);
-    else if (!isIdOfRuns(change.id) && isFirstChange(context, change, position))
-      planObject(context, change, position);
+    examine(new ChangeRow(row), position);
   }
-  rewind.report.streams = [...streams];
-  if (rewind.next === undefined) rewind.phase = 'planned';
 }
 
 function noteStreams({ rewind }: RewindContext, streams: Set<string>, change: ChangeRow): void {
@@ -98,6 +121,8 @@ export function* takePlanned(context: RewindContext): Generator<ChangePosition> 
     if (state.budget.isSpent) return;
     state.spend(CHANGE_BYTES);
     state.rows.delete(key);
+    const isSkippedThread = value.length === 0;
+    if (isSkippedThread) continue;
     const position = new ByteReader(value);
     yield { seq: position.u64(), operation: position.u16() };
   }

@@ -1,6 +1,6 @@
 // Returns objects to their versions at the moment of a rewind, by ordinary writes.
 import { decodeUtf8, encodeCommand, viewCommand, type WriteView } from '#codec';
-import type { ChangeBatch, Operation, PutOperation } from '#contracts';
+import type { ChangeBatch, ErrorCode, Operation, PutOperation } from '#contracts';
 import { hasSameContent } from '../history/object-content';
 import { versionOf } from '../history/read-history';
 import { applyWrite } from '../objects/apply-write';
@@ -9,11 +9,12 @@ import { ChangeRow } from '../rows/change-row';
 import { STREAM_MARKER_TYPE } from '../rows/conversations';
 import { HeadRow, readLabels } from '../rows/head-row';
 import { countLabelRows } from '../rows/label-rows';
-import type { ChangePosition } from '../rows/rewind-rows';
+import type { ChangePosition, Rewind } from '../rows/rewind-rows';
 import { changeKey, headKey } from '../store/keys';
 import { ROW_BYTES, type Steps } from '../store/steps';
 import type { RewindContext } from './context';
 import { restoredExpiry } from './restored-expiry';
+import { renewStream } from './skipped-threads';
 import { type TrailingFields, trailingFields } from './trailing-fields';
 
 /** The change that a rewind makes to one object. */
@@ -82,6 +83,7 @@ export function* writeReversals(
     rewind.unwrittenBytes -= storedBytes(reversal);
     state.spend(WRITE_BYTES + storedBytes(reversal) + (live ? labelBytes(live) : 0));
     if (restored) {
+      renewStream(context, restored);
       const fields = trailingFields(restored);
       commits.add(`${first.endedSeq} ${fields.merge_order}`);
       const createdMs = timeOf(fields.created_at) ?? 0;
@@ -99,8 +101,18 @@ function* write(context: RewindContext, operations: readonly Operation[]): Steps
   const options = { provenance: rewind.provenance, withCreatedAt: true, countsHistory: true } as const;
   const bytes = encodeCommand({ kind: 'write', ns: ns.name, operations, ...options }, tsMs);
   const { outcome, changes } = yield* applyWrite(viewCommand(bytes) as WriteView, context);
-  if (outcome.kind === 'rejected') throw new Error(`a write of a rewind was rejected: ${outcome.code}`);
+  if (outcome.kind === 'rejected') abandon(rewind, outcome.code);
   return changes;
+}
+
+/**
+ * The writes have no conditions and no limits, so only an inconsistent plan gets here. An exception would stop every replica,
+ * and a repetition would keep the namespace locked.
+ */
+function abandon(rewind: Rewind, code: ErrorCode): void {
+  const detail = `the rewind is incomplete, because one of its writes was rejected (${code}); repeat it, or undo it with a rewind to commit position ${rewind.report.undoSeq}`;
+  rewind.refusal = { code: 'conflict', detail, extras: {} };
+  rewind.phase = 'discarding';
 }
 
 function putOf({ id, labels, json, body }: ChangeRow, fields: TrailingFields): PutOperation {

@@ -13,6 +13,7 @@ import {
   strandedRuns,
 } from '#testkit';
 import { evaluateRead, exportRows, isReadLocked, nextRemoval, readRewind, Rules, Table } from '../index';
+import { tableRange } from '../store/keys';
 
 const NS = 'shop';
 const COMPACT_ALL: Command = { kind: 'compact', retentionMs: 0, retentionCommits: 0, limit: 10_000 };
@@ -104,6 +105,82 @@ it("keeps the marker by which an erasure finds a thread's stream", () => {
   write(put('thread/a/x/photo', 0, { type: 'langgraph.stream' }), put('thread/a/c//~', 0));
   rewind(group, NS, 0);
   expect(bodies()).toEqual({ 'thread/a/x/photo': 0 });
+});
+
+describe('a thread with a value in a stream', () => {
+  const VALUE = { type: 'langgraph.value' };
+  const streams = (op: 'create' | 'delete', id: string, ttlSeconds?: number): void => {
+    const data = new Uint8Array(0);
+    const create = { op: 'create', id, contentType: 'a/b', data, isClosed: false, ttlSeconds } as const;
+    group.succeed({ kind: 'streams', ns: NS, operations: [op === 'create' ? create : { op, id }] });
+  };
+
+  /** Writes the head first, so that the history has it before the value. */
+  function replaceValue(thread: string, stream: string): void {
+    write(put(`thread/${thread}/c//~`, 'bad'));
+    write(deletion(`thread/${thread}/v//${stream}`), put(`thread/${thread}/v//new`, { data: '' }, VALUE));
+  }
+
+  function writeThread(thread: string, stream: string, ttlSeconds?: number): number {
+    streams('create', stream, ttlSeconds);
+    const value = put(`thread/${thread}/v//${stream}`, { stream }, { ttlSeconds, ...VALUE });
+    return write(put(`thread/${thread}/c//~`, 'good'), value);
+  }
+
+  it('stays as it is if that stream is gone, however many steps are between its objects', () => {
+    writeThread('pruned', 'gone');
+    writeThread('whole', 'kept');
+    const good = writeMany('good');
+    write(put('thread/pruned/c//first!', 'bad'));
+    writeMany('bad');
+    replaceValue('pruned', 'gone');
+    replaceValue('whole', 'kept');
+    streams('delete', 'gone');
+    const pruned = group.objects(NS, 'thread/pruned/');
+    const report = rewind(group, NS, good);
+    expect(group.objects(NS, 'thread/pruned/')).toEqual(pruned);
+    expect(group.objects(NS, 'thread/whole/').map(({ body }) => body)).toEqual(['good', { stream: 'kept' }]);
+    expect(report).toMatchObject({ added: 1, changed: MANY + 1, removed: 1 });
+    expect(report).toMatchObject({ skippedThreads: ['thread/pruned'], hasMoreSkippedThreads: false });
+    expect(ownRows()).toEqual([]);
+  });
+
+  it('is reported without a row that has its name', () => {
+    const good = writeThread('grace', 'gone');
+    write(deletion('thread/grace/c//~'), deletion('thread/grace/v//gone'));
+    streams('delete', 'gone');
+    expect(rewind(group, NS, good)).toMatchObject({ added: 0, skippedThreads: ['thread/grace'] });
+    const records = group.store.scan({
+      gte: Uint8Array.of(Table.idempotencyRecords),
+      lt: Uint8Array.of(Table.erasures),
+    });
+    expect(Buffer.concat([...records].flat()).toString()).not.toContain('grace');
+  });
+
+  it('keeps that stream for as long as the returned value', () => {
+    const good = writeThread('a', 'kept', 60);
+    replaceValue('a', 'kept');
+    group.nowMs += 50_000;
+    rewind(group, NS, good);
+    group.nowMs += 50_000;
+    group.expireDue();
+    expect(bodies()).toMatchObject({ 'thread/a/v//kept': { stream: 'kept' } });
+    expect([...group.store.scan(tableRange(Table.streams))]).toHaveLength(1);
+  });
+});
+
+it('ends with an error instead of stopping the replica if one of its writes is rejected', () => {
+  const command = rewindCommand(NS, write(put('a', 'good')));
+  write(put('a', 'bad'));
+  group.succeed(command);
+  while (readRewind(group.store, NS)?.phase !== 'planned') stepRewind(group, NS);
+  // A second row for the same object makes the write invalid.
+  const [key, value] = [...group.store.scan(tableRange(Table.rewindPlans))][0]!;
+  group.store.write({ puts: [[key.with(-1, 1), value]], deletes: [] });
+  while (stepRewind(group, NS));
+  expect(group.apply({ ...command, atSeq: undefined }).outcome).toMatchObject({ code: 'conflict' });
+  expect(ownRows()).toEqual([]);
+  write(put('a', 'unlocked'));
 });
 
 it('locks its namespace and keeps its history until the last step', () => {

@@ -13,13 +13,15 @@ export interface ChangePosition {
 
 /** A rewind in progress. Nothing that clients see changes before `runs`. A refused plan is `discarding`. */
 export interface Rewind {
-  phase: 'planning' | 'planned' | 'runs' | 'objects' | 'discarding';
+  phase: 'threads' | 'planning' | 'planned' | 'runs' | 'objects' | 'discarding';
   /** The next change, version of a run, or row of the plan; absent at the start of a phase. */
   next?: ChangePosition | undefined;
   /** The change of the namespace's usage by the whole plan. */
   readonly growth: { objects: number; bytes: number };
   /** About the bytes of the versions that remain to be written. */
   unwrittenBytes: number;
+  /** One change of each of the first threads that are not rewound. */
+  readonly skipped: ChangePosition[];
   refusal?: RewindRefusal;
   readonly report: { -readonly [Field in keyof RewindReport]: RewindReport[Field] };
   /** Has the digest of the client's key. */
@@ -33,6 +35,11 @@ export function rewindKey(ns: number): Uint8Array {
 
 export function planKey(ns: number, { seq, operation }: ChangePosition): Uint8Array {
   return joinKey(namespacePrefix(Table.rewindPlans, ns), positionBytes(seq, operation));
+}
+
+/** Such a row has no value, and precedes the planned objects. */
+export function skippedThreadKey(ns: number, digest: string): Uint8Array {
+  return joinKey(planKey(ns, { seq: 0, operation: 0 }), encodeUtf8(digest));
 }
 
 export function encodeRewind(rewind: Rewind): Uint8Array {

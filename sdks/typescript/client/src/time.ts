@@ -122,6 +122,10 @@ export interface Rewind {
   readonly streams: readonly string[];
   /** Whether `streams` omits some. */
   readonly more_streams: boolean;
+  /** Up to 1,000 LangGraph threads, as `thread/{id}`, that stay as they are: they would need a deleted stream. */
+  readonly skipped_threads: readonly string[];
+  /** Whether `skipped_threads` omits some. */
+  readonly more_skipped_threads: boolean;
 }
 
 /** Returns the query parameter of a moment: `name` for a time, `name_seq` for a position. */

@@ -61,6 +61,8 @@ export class RewindController {
       stopped_runs: report.stoppedRuns,
       streams: report.streams,
       more_streams: report.hasMoreStreams,
+      skipped_threads: report.skippedThreads,
+      more_skipped_threads: report.hasMoreSkippedThreads,
     };
     if (isReplayed) reply.header('idempotency-replayed', 'true');
     reply.code(200).header('x-commit-seq', String(commitSeq)).send(view);

@@ -46,4 +46,14 @@ export class RewindView {
 
   @ApiProperty({ description: 'Whether more streams have changed than are listed' })
   more_streams!: boolean;
+
+  @ApiProperty({
+    type: [String],
+    example: ['thread/support-17'],
+    description: 'Threads that stay as they are, because their earlier state needs a stream that is gone',
+  })
+  skipped_threads!: readonly string[];
+
+  @ApiProperty({ description: 'Whether more threads were skipped than are listed' })
+  more_skipped_threads!: boolean;
 }

@@ -39,7 +39,7 @@ const PAUSE_MS = 250;
 export class RewindRequests {
   constructor(private readonly context: Pick<NodeContext, 'router' | 'clock' | 'random'>) {}
 
-  /** After `timeout` the outcome is unknown. After any other `StateError`, this request has changed no object. */
+  /** After `timeout` the outcome is unknown. After any other `StateError` but `conflict`, it has changed no object. */
   async rewind(request: RewindRequest, options: RequestOptions): Promise<Rewound> {
     const { router, clock, random } = this.context;
     const { ns, at, provenance, idempotency = { key: randomId(random), fingerprint: 'rewind' } } = request;

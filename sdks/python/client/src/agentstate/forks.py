@@ -156,3 +156,7 @@ class Rewind(WireModel):
     """The ids of up to 1,000 streams that have changed since that moment. They stay as they are."""
     more_streams: bool
     """Whether ``streams`` omits some."""
+    skipped_threads: list[str]
+    """Up to 1,000 LangGraph threads, as ``thread/{id}``, that stay as they are: they would need a deleted stream."""
+    more_skipped_threads: bool
+    """Whether ``skipped_threads`` omits some."""
