@@ -223,6 +223,9 @@ it('names forks in the receipt of an erasure, and never replaces a receipt', asy
   ]);
   expect(receipt?.forks).toEqual([fork.name]);
   expect(await fork.history('ada').all()).toEqual([]);
-  await main.fork(fork.name);
+  await fails(main.fork(fork.name), 'namespace_not_empty');
+  const copy = `${fork.name}-copy`;
+  await fork.fork(copy);
+  await clientWith().namespace(copy).fork(fork.name);
   expect(await fork.erasure(ofFork.id)).toEqual(ofFork);
 });

@@ -71,10 +71,15 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const reservations = reservationsPart(context);
   const moves = movesPart(context, reservations.copies);
   const namespaces = namespacesPart(context, moves);
-  const forks = forksPart(context, settings, namespaces.operations, reservations.copies);
+  const removals = removalsPart(context, namespaces.operations);
+  const forks = forksPart(
+    context,
+    settings,
+    { namespaces: namespaces.operations, removals: removals.operations },
+    reservations.copies,
+  );
   const rewinds = rewindsPart(context, settings, namespaces.operations, reservations.copies);
   const regions = regionsPart(context, settings);
-  const removals = removalsPart(context, namespaces.operations);
   const erasure = erasurePart(context, settings, snapshots, removals.end);
   const diskRelief = diskReliefPart(context);
   const repair = repairPart(context, settings, snapshots.operations);

@@ -7,11 +7,10 @@ import { Table } from '../store/format';
 import { applyOnce, copyNewestRecords } from '../batch/idempotency';
 import { changeKey, namespacePrefix } from '../store/keys';
 import { parseSingularPath } from '../json/singular-path';
-import { erasureInProgress, rejected, unchanged } from '../rows/rejection';
+import { rejected, unchanged } from '../rows/rejection';
 import { addEntry } from './copy';
 import { storeDraft } from './drafts';
-import { keepErasures } from './kept-erasures';
-import { countedErasures } from '../rows/erasure-rows';
+import { copyReceipts, hasErasureAfter, linkFork, moveErasures, refuseErasedData } from './kept-erasures';
 import type { Steps } from '../store/steps';
 import {
   encodeForkRow,
@@ -22,6 +21,8 @@ import {
   type UnfinishedFork,
 } from '../rows/fork-rows';
 
+type FinishStep = Extract<ForkStep, { action: 'finish' }>;
+
 /** A draft without a step for this long is discarded: the node that built it has failed. */
 const DRAFT_MS = 60_000;
 
@@ -31,16 +32,12 @@ export function applyFork(
   tsMs: number,
 ): Applied | Steps<Applied> {
   const { counters, rows } = state;
-  const keep = (number: number, fork: UnfinishedFork): Applied => {
-    storeDraft(state, number, { dueMs: tsMs + DRAFT_MS, ns, fork });
-    return done(state, { kind: 'draft', number, copied: fork.copied });
-  };
+  const keep = (number: number, fork: UnfinishedFork): Applied =>
+    keepDraft(state, { ns, number, fork }, tsMs);
   switch (step.action) {
-    case 'link': {
-      const key = linkKey((state.namespace(ns) ?? state.createNamespace(ns)).number, step.fork);
-      if (!rows.get(key)) rows.put(key, encodeForkRow(0));
+    case 'link':
+      linkFork(state, (state.namespace(ns) ?? state.createNamespace(ns)).number, step.fork);
       return done(state);
-    }
     case 'unlink': {
       const origin = state.namespace(ns);
       if (origin) {
@@ -53,7 +50,7 @@ export function applyFork(
       const { id, source, indexes } = step;
       const copied = { objects: 0, streams: 0, bytes: 0 };
       const fork = { id, source, indexes, beganMs: tsMs, pieces: 0, copied, objectBytes: 0 };
-      return keep(counters.nextNamespace++, fork);
+      return refuseErasedData(state, ns, source.ns) ?? keep(counters.nextNamespace++, fork);
     }
     case 'add': {
       const { number } = step.draft;
@@ -77,6 +74,15 @@ export function applyFork(
   }
 }
 
+function keepDraft(
+  state: BatchState,
+  { ns, number, fork }: { readonly ns: string; readonly number: number; readonly fork: UnfinishedFork },
+  tsMs: number,
+): Applied {
+  storeDraft(state, number, { dueMs: tsMs + DRAFT_MS, ns, fork });
+  return done(state, { kind: 'draft', number, copied: fork.copied });
+}
+
 /** A fork has two idempotency records: one from its start, and one with its result. An outcome without results is not stored. */
 function applyKey(
   state: BatchState,
@@ -94,12 +100,7 @@ function applyKey(
 }
 
 /** Gives the target's name to the draft. Earlier rows of the target become a discarded draft. */
-function* finish(
-  state: BatchState,
-  name: string,
-  step: Extract<ForkStep, { action: 'finish' }>,
-  tsMs: number,
-): Steps<Applied> {
+function* finish(state: BatchState, name: string, step: FinishStep, tsMs: number): Steps<Applied> {
   const { counters, rows } = state;
   const replaced = state.namespace(name);
   const known = replaced && readOrigin(rows, replaced.number);
@@ -107,9 +108,8 @@ function* finish(
   const fork = unfinished(state, step.draft);
   if (!fork) return interrupted();
   if (replaced) {
-    if (replaced.commitSeq !== step.replacedSeq || !isEmpty(rows, replaced))
-      return rejected('namespace_not_empty', 'the target was written during the fork; choose another name');
-    if (countedErasures(rows, replaced.number) > 0) return erasureInProgress();
+    const unfinishedResult = yield* prepareReplacement(state, { replaced, step, fork }, tsMs);
+    if (unfinishedResult) return unfinishedResult;
     state.setFieldIndexes(replaced, []);
     state.dropNamespace(replaced);
     storeDraft(state, replaced.number, { dueMs: tsMs + 1, ns: name });
@@ -117,7 +117,7 @@ function* finish(
   const ns = state.nameNamespace(namespaceOf(name, step.draft.number, fork));
   state.setFieldIndexes(ns, state.fieldIndexes(ns));
   storeDraft(state, ns.number, undefined);
-  if (replaced) yield* keepErasures(state, replaced, ns);
+  if (replaced && hasErasureAfter(rows, ns.number, 0)) ns.erasedThrough = replaced.erasedThrough;
   if (replaced && step.keepsRecords) copyNewestRecords(state, replaced.number, ns, tsMs);
   // Expire commands have skipped the rows of the draft.
   counters.expiryFromMs = Math.min(counters.expiryFromMs, fork.beganMs);
@@ -136,6 +136,31 @@ function* finish(
   );
   const changes = [{ ns: name, commitSeq: seq, prevCommitSeq, tsMs, events: [], streams: [] }];
   return { ...done(state, { kind: 'forked', origin }), changes };
+}
+
+/** Gives the erasures of the target to the draft. Returns a rejection, or the draft if this step must be repeated. */
+function* prepareReplacement(
+  state: BatchState,
+  {
+    replaced,
+    step,
+    fork,
+  }: { readonly replaced: OpenNamespace; readonly step: FinishStep; readonly fork: UnfinishedFork },
+  tsMs: number,
+): Steps<Applied | undefined> {
+  const { name, number: from } = replaced;
+  const { number: to } = step.draft;
+  if (replaced.commitSeq !== step.replacedSeq || !isEmpty(state.rows, replaced))
+    return rejected('namespace_not_empty', 'the target was written during the fork; choose another name');
+  const refusal = refuseErasedData(state, name, fork.source.ns);
+  if (refusal) return refusal;
+  const { nextReceipt, isDone } = yield* copyReceipts(state, {
+    from,
+    to,
+    nextReceipt: fork.nextReceipt ?? 0,
+  });
+  if (!isDone) return keepDraft(state, { ns: name, number: to, fork: { ...fork, nextReceipt } }, tsMs);
+  return yield* moveErasures(state, { from, to, nextReceipt });
 }
 
 function unfinished({ rows }: BatchState, { number, id }: DraftName): UnfinishedFork | undefined {

@@ -2,7 +2,7 @@ import type { WriteView } from '#codec';
 import type { Applied, ChangeBatch, CommitSeq, MergedStreams, MergeMark } from '#contracts';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { checkFence } from '../objects/apply-write';
-import { encodeForkRow, linkKey, readMergedSeq } from '../rows/fork-rows';
+import { readLink, writeLink } from '../rows/fork-rows';
 import { rejected } from '../rows/rejection';
 import type { Steps } from '../store/steps';
 import { applyOperation, commitStreams } from '../streams/apply-streams';
@@ -22,7 +22,8 @@ export function* applyMerge(
 ): Steps<Applied> {
   const { counters } = state;
   const ns = state.namespace(view.ns);
-  if (!ns || readMergedSeq(state.rows, ns.number, link.ns) !== link.mergedSeq) return done(state);
+  const stored = ns && readLink(state.rows, ns.number, link.ns);
+  if (!ns || stored?.mergedSeq !== link.mergedSeq) return done(state);
   const refused = streams && checkStreams(state, ns, streams);
   if (refused) return refused;
   const { commitSeq } = counters;
@@ -40,7 +41,7 @@ export function* applyMerge(
   const changes = streams?.operations.length
     ? [mergeStreams(state, ns, { fork: link.ns, streams }, applied.changes[0])]
     : applied.changes;
-  state.rows.put(linkKey(ns.number, link.ns), encodeForkRow(seq));
+  writeLink(state.rows, ns.number, link.ns, { ...stored, mergedSeq: seq });
   const merged = { kind: 'merged', counts, ...(streams && { streams: streams.compared.length }) } as const;
   return { ...done(state, merged), changes };
 }

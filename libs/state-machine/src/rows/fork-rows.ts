@@ -5,6 +5,7 @@ import { Table } from '../store/format';
 import { joinKey, namespacePrefix, prefixRange, tableRange } from '../store/keys';
 import { type NamespaceRow, readNamespace } from './namespaces';
 import { readRules, Rules } from './rules-row';
+import type { Overlay } from '../store/overlay';
 import type { StateReader } from '../store/state-reader';
 
 /** A namespace number without a name. From `dueMs` on, expire commands remove its rows. */
@@ -26,9 +27,18 @@ export interface UnfinishedFork {
   readonly pieces: number;
   readonly copied: CopiedTotals;
   readonly objectBytes: number;
+  /** The draft has the receipts of its target with lower ids. */
+  readonly nextReceipt?: number;
 }
 
-export function encodeForkRow(row: DraftRow | NamespaceOrigin | number): Uint8Array {
+/** The record of a fork in its origin. */
+export interface LinkRow {
+  readonly mergedSeq: number;
+  /** The erasures of the origin up to this position had removed their data when the copy began. 0 without any. */
+  readonly settledSeq: number;
+}
+
+export function encodeForkRow(row: DraftRow | NamespaceOrigin | LinkRow | number): Uint8Array {
   return encodeUtf8(JSON.stringify(row));
 }
 
@@ -62,8 +72,19 @@ export function linkKey(ns: number, fork: string): Uint8Array {
   return joinKey(namespacePrefix(Table.forkLinks, ns), encodeUtf8(fork));
 }
 
-export function readMergedSeq(reader: StateReader, ns: number, fork: string): number | undefined {
-  return decodeForkRow(reader.get(linkKey(ns, fork))) as number | undefined;
+export function readLink(reader: StateReader, ns: number, fork: string): LinkRow | undefined {
+  const row = reader.get(linkKey(ns, fork));
+  return row && decodeLink(row);
+}
+
+/** Without an erasure, the row has the form that earlier releases read. */
+export function writeLink(rows: Overlay, ns: number, fork: string, link: LinkRow): void {
+  rows.put(linkKey(ns, fork), encodeForkRow(link.settledSeq === 0 ? link.mergedSeq : link));
+}
+
+function decodeLink(row: Uint8Array): LinkRow {
+  const link = decodeForkRow(row) as LinkRow | number;
+  return typeof link === 'number' ? { mergedSeq: link, settledSeq: 0 } : link;
 }
 
 export function readLinks(
@@ -83,7 +104,7 @@ export function readLinksOf(
   const rows = reader.scan({ gte: linkKey(number, from), lt: prefixRange(prefix).lt, limit });
   return Array.from(rows, ([key, row]) => ({
     ns: decodeUtf8(key, prefix.length),
-    mergedSeq: decodeForkRow(row) as number,
+    mergedSeq: decodeLink(row).mergedSeq,
   }));
 }
 

@@ -12,6 +12,7 @@ import type { Random } from '../../ports';
 import { FORK_RECORDS_LEVEL } from '../../protocol/levels';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
 import { exceededResource, quotaExceeded } from '../quotas/quota';
+import type { RemovalOperations } from '../removals/removals';
 import { type ExpiringDataOptions, refuseTimeGap } from './expiring-data';
 import { type ForkKeys, forkKeys, randomId } from './fork-keys';
 import { alignForkedRuns } from './forked-runs';
@@ -24,6 +25,7 @@ import type { Router } from '../../cluster/router';
 export interface ForksOptions extends DefaultSettings, ExpiringDataOptions {
   readonly router: Pick<Router, 'commandLevel' | 'read' | 'write'>;
   readonly namespaces: NamespaceOperations;
+  readonly removals: Pick<RemovalOperations, 'storedReceipt'>;
   readonly random: Random;
   readonly digest: Digest;
 }
@@ -65,7 +67,9 @@ export class ForkBuilder {
     if (target.newest.seq > 0) request.authorizeDeletion(to);
     // Any client could have written the runs of an origin that is not protected.
     if (this.options.namespaces.settings(ns)?.runs === undefined) request.authorizeRuns?.(to);
-    const { seq } = (await this.reads.timeline(ns, at)).at;
+    const timeline = await this.reads.timeline(ns, at);
+    this.refuseRemovedData(timeline.origin?.source, to);
+    const { seq } = timeline.at;
     await this.record(ns, keys, 'key');
     const origin = await this.copy({ ns, seq }, to, {
       request: keys.request,
@@ -77,6 +81,16 @@ export class ForkBuilder {
     if (origin.copied.streams > 0)
       await alignForkedRuns(this.options.router, to, this.timeout).catch(ignoreStateError);
     return { origin, isReplayed: false };
+  }
+
+  /** A removal leaves no row in its group, so only its receipt shows that an earlier copy has erased data. */
+  private refuseRemovedData(copied: ForkSource | undefined, to: string): void {
+    const removal = copied?.ns === to ? this.options.removals.storedReceipt(to) : undefined;
+    if (copied === undefined || removal === undefined || copied.seq >= removal.id) return;
+    throw new StateError(
+      'conflict',
+      'The origin is a copy of the target from before its removal, and would restore erased data. Choose another name.',
+    );
   }
 
   /** Returns the result that the origin has recorded for a key. Throws if the key belongs to another request. */
@@ -115,7 +129,10 @@ export class ForkBuilder {
     try {
       await this.fill(draft, { source, to, regions: origin.effective?.regions });
       const last = { action: 'finish', draft, keepsRecords: true, ...finish } as const;
-      return resultOf('forked', await this.step(to, last)).origin;
+      let results = await this.step(to, last);
+      // The receipts of a replaced target can take several steps.
+      while (results[0]?.kind === 'draft') results = await this.step(to, last);
+      return resultOf('forked', results).origin;
     } catch (error) {
       // Without a leader, this step would only delay the response.
       if (error instanceof StateError && !isTransient(error)) await this.discard(to, draft);

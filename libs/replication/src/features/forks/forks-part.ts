@@ -1,7 +1,7 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
-import type { NamespaceOperations } from '../namespaces/namespace-operations';
 import type { LogCopies } from '../reservations/log-copies';
+import type { ForksOptions } from './fork-builder';
 import type { ForkOperations } from './fork-operations';
 import { forkRoomStage } from './fork-room';
 import { Forks } from './forks';
@@ -15,11 +15,11 @@ export interface ForksPart extends NodePart {
 export function forksPart(
   context: NodeContext,
   defaults: DefaultSettings,
-  namespaces: NamespaceOperations,
+  operations: Pick<ForksOptions, 'namespaces' | 'removals'>,
   copies: LogCopies,
 ): ForksPart {
   return {
-    operations: new Forks({ ...defaults, ...context, namespaces }),
+    operations: new Forks({ ...defaults, ...context, ...operations }),
     stage: (replica) => forkRoomStage(context, copies, replica),
   };
 }

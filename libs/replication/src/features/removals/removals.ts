@@ -24,6 +24,8 @@ export interface RemovalOperations {
   start(ns: string, provenance?: Provenance): Promise<ErasureStatus>;
   /** Returns the removal in progress, else the newest receipt. */
   get(ns: string): Promise<ErasureStatus | undefined>;
+  /** Returns the newest receipt from this node's copy of the configuration. */
+  storedReceipt(ns: string): ErasureStatus | undefined;
   /** Resolves with `false` if the namespace's group doesn't respond quickly. */
   isInProgress(ns: string): Promise<boolean>;
 }
@@ -142,7 +144,7 @@ export class Removals implements RemovalOperations {
     return outcome.kind === 'erasure' ? outcome.erasure : undefined;
   }
 
-  private storedReceipt(ns: string): ErasureStatus | undefined {
+  storedReceipt(ns: string): ErasureStatus | undefined {
     const meta = this.context.driver.get(META_GROUP);
     if (meta === undefined) throw noLeader();
     const stored = evaluateRead(meta.store, { kind: 'get', ns: RECEIPTS, id: ns });
