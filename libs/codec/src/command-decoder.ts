@@ -307,6 +307,7 @@ export function decodeCommand(bytes: Uint8Array): { readonly command: Command; r
     case 'erasureRound':
     case 'removal':
     case 'forget':
+    case 'forgottenNames':
     case 'rules': {
       const { tsMs: time, ...command } = view;
       return { command, tsMs: time };

@@ -104,6 +104,7 @@ export function encodeCommand(command: Command, tsMs: number): Uint8Array {
     case 'erasureRound':
     case 'removal':
     case 'forget':
+    case 'forgottenNames':
       return encodeHistoryCommand(command, tsMs);
     case 'fork':
       return encodeFork(command, tsMs);

@@ -46,6 +46,7 @@ export const CommandKind = {
   erasureOfStreams: 45,
   removal: 46,
   forget: 47,
+  forgottenNames: 54,
 } as const;
 export const OperationKind = { put: 1, delete: 2, patch: 3, check: 4 } as const;
 

@@ -1,10 +1,13 @@
 import type {
+  CommitSeq,
   ErasureCommand,
   ErasureFilter,
   ErasureReport,
   ErasureRoundCommand,
   ErasureStepCommand,
   ForgetCommand,
+  ForgottenName,
+  ForgottenNamesCommand,
   MemberId,
   NodeConfirmation,
   RemovalCommand,
@@ -17,7 +20,13 @@ import { CommandKind } from './command-format';
 
 /** The commands that remove history of single namespaces; see FORMAT.md, "Commands". */
 export type HistoryCommand =
-  TrimCommand | ErasureCommand | ErasureStepCommand | ErasureRoundCommand | RemovalCommand | ForgetCommand;
+  | TrimCommand
+  | ErasureCommand
+  | ErasureStepCommand
+  | ErasureRoundCommand
+  | RemovalCommand
+  | ForgetCommand
+  | ForgottenNamesCommand;
 
 export function writeHistoryCommand(writer: ByteWriter, command: HistoryCommand): void {
   if (command.kind === 'erasureRound') return writeRound(writer, command);
@@ -25,6 +34,7 @@ export function writeHistoryCommand(writer: ByteWriter, command: HistoryCommand)
   if (command.kind === 'erasure') return writer.string(JSON.stringify(command.filter));
   if (command.kind === 'removal') return writer.varint(command.ends ?? 0);
   if (command.kind === 'forget') return writer.varint(command.generation);
+  if (command.kind === 'forgottenNames') return writeNames(writer, command.names);
   writer.varint(command.kind === 'trim' ? command.retentionBytes : command.id);
   writer.varint(command.limit);
   writer.varint(command.limitBytes);
@@ -76,6 +86,8 @@ export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCom
       return { kind: 'removal', ns: reader.string(), ends: reader.varint() || undefined };
     case CommandKind.forget:
       return { kind: 'forget', ns: reader.string(), generation: reader.varint() };
+    case CommandKind.forgottenNames:
+      return { kind: 'forgottenNames', ns: reader.string(), names: readNames(reader) };
     default:
       throw new CodecError(`unknown command kind ${kind}`);
   }
@@ -107,6 +119,21 @@ function parseFilter(json: string): ErasureFilter {
   } catch {
     throw new CodecError('the filter of an erasure is not JSON');
   }
+}
+
+function writeNames(writer: ByteWriter, names: readonly ForgottenName[]): void {
+  writer.varint(names.length);
+  for (const { hash, commitSeq } of names) {
+    for (const half of hash) writer.u32(half);
+    writer.varint(commitSeq);
+  }
+}
+
+function readNames(reader: ByteReader): readonly ForgottenName[] {
+  const names: ForgottenName[] = [];
+  for (let count = reader.varint(); count > 0; count--)
+    names.push({ hash: [reader.u32(), reader.u32()], commitSeq: reader.varint() as CommitSeq });
+  return names;
 }
 
 function writeRound(writer: ByteWriter, { round, costMs, nodes }: ErasureRoundCommand): void {

@@ -10,6 +10,7 @@ import type {
   ErasureRoundCommand,
   ErasureStepCommand,
   ForgetCommand,
+  ForgottenNamesCommand,
   RemovalCommand,
 } from './erasures';
 
@@ -36,6 +37,7 @@ export type Command =
   | ErasureRoundCommand
   | RemovalCommand
   | ForgetCommand
+  | ForgottenNamesCommand
   | SnapshotCommand
   | RulesCommand
   | OwnershipCommand

@@ -1,5 +1,5 @@
 import type { Provenance, Tags } from './changes';
-import type { GroupId, MemberId } from './identifiers';
+import type { CommitSeq, GroupId, MemberId } from './identifiers';
 import type { IdRange, WhereCondition } from './conditions';
 
 /** The conditions of a query. */
@@ -38,6 +38,19 @@ export interface ForgetCommand {
   readonly kind: 'forget';
   readonly ns: string;
   readonly generation: number;
+}
+
+/** The last commit position of a namespace without rows, and the two halves of the hash of its name. */
+export interface ForgottenName {
+  readonly hash: readonly [high: number, low: number];
+  readonly commitSeq: CommitSeq;
+}
+
+/** Gives forgotten names of an old home to a new home of the pattern `ns`. */
+export interface ForgottenNamesCommand {
+  readonly kind: 'forgottenNames';
+  readonly ns: string;
+  readonly names: readonly ForgottenName[];
 }
 
 /** Results of the nodes that the leader records in an erasure. */

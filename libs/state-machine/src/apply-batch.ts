@@ -34,7 +34,7 @@ import { repairRuns } from './runs/repair';
 import { repairWithoutBudget } from './runs/unbudgeted-repair';
 import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
 import { applyRemoval, BEING_REMOVED, isRefusedByRemoval } from './erasure/apply-removal';
-import { applyForget, forgetEmptied } from './retention/empty-namespaces';
+import { applyForget, applyForgottenNames, forgetEmptied } from './retention/empty-namespaces';
 
 /** An entry of a batch. It has no command if it was skipped, and only a time if it has exceeded its budget. */
 interface BatchEntry {
@@ -235,6 +235,8 @@ export class ApplyBatch {
         return applyRemoval(state, view, tsMs);
       case 'forget':
         return applyForget(state, view);
+      case 'forgottenNames':
+        return applyForgottenNames(state, view);
       case 'ownership':
         return applyOwnership(state, view);
       case 'import':

@@ -81,7 +81,7 @@ export { decodeRecordedRows, encodeRecordedRows, isRecordedRows } from './store/
 export { RowsOfNamespace } from './snapshots/rows-of-namespace';
 export { refuseDiscarded } from './rows/restores';
 export { draftNumbers, hasDraft, namesWithDrafts } from './rows/fork-rows';
-export { hasForgottenNames, mayBeForgotten } from './rows/forgotten-names';
+export { forgottenNamePages, hasForgottenNames, mayBeForgotten } from './rows/forgotten-names';
 export { STEP_BYTES, type Steps } from './store/steps';
 export { markRestored, skipPositions } from './snapshots/skip-positions';
 export { type ObjectScan, openScan } from './query/object-scan';

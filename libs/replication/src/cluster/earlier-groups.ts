@@ -43,15 +43,16 @@ export function groupsOutside(pin: readonly string[], past: Past, documents: Doc
 }
 
 /**
- * For a new pin of a namespace: adds the former homes of its patterns, which it has left without a move if it was empty
- * then. Their leaders check whether they have forgotten the name. A retired group has no leader, and counts as visited.
+ * Adds the former homes of a namespace's patterns that may have bytes outside of `pin`; an erasure passes no regions. It has
+ * left them without a move if it was empty then. Their leaders check whether they have forgotten the name. A retired group
+ * has no leader, and counts as visited.
  */
 export function withFormerHomes<Document extends NamespaceDocument>(
   document: Document,
   documents: Documents,
+  pin: readonly string[] | undefined = ownPin(document),
 ): Document {
   const { ns, group, movingTo, erasing, visited } = document;
-  const pin = ownPin(document);
   if (pin === undefined) return document;
   const known = [group, movingTo, ...erasing, ...visited];
   const homes = new Set(documents.patterns.enclosing(ns).flatMap(({ formerHomes = [] }) => formerHomes));
@@ -63,6 +64,7 @@ export function withFormerHomes<Document extends NamespaceDocument>(
     ...document,
     erasing: [...erasing, ...due.filter((home) => !retired.includes(home))],
     visited: [...visited, ...retired],
+    cleared: retired.length === 0 ? document.cleared : undefined,
   };
 }
 

@@ -11,7 +11,7 @@ import {
   Table,
 } from '..';
 import { encodeRow, erasureKey, readPendingErasure } from '../rows/erasure-rows';
-import { forgottenPositions, recordForgotten } from '../rows/forgotten-names';
+import { forgottenPositions, mayBeForgotten, recordForgotten } from '../rows/forgotten-names';
 import { Overlay } from '../store/overlay';
 
 const ns = 'tenant-ada';
@@ -128,14 +128,16 @@ describe('a namespace whose data has expired', () => {
   });
 });
 
-test('the forgotten names have a limited size, and never report too early a position', () => {
+test('any number of forgotten names keep their positions in few rows, and new names begin at position 1', () => {
   const overlay = new Overlay(store);
-  for (let seq = 1; seq <= 36_000; seq++) recordForgotten(overlay, `user-${seq}`, commitSeq(seq));
+  for (let seq = 1; seq <= 40_000; seq++) recordForgotten(overlay, `user-${seq}`, commitSeq(seq));
   store.write(overlay.writeSet());
-  expect(text().length).toBeLessThan(400_000);
-  expect(forgottenPositions(store, 'user-30000').commitSeq).toBe(30_000);
-  for (let seq = 1; seq < 5_000; seq += 50)
-    expect(forgottenPositions(store, `user-${seq}`).commitSeq).toBeGreaterThanOrEqual(seq);
+  for (let seq = 1; seq <= 40_000; seq += 50) {
+    expect([firstWatchable(store, `new-${seq}`), mayBeForgotten(store, `new-${seq}`)]).toEqual([1, false]);
+    expect(forgottenPositions(store, `user-${seq}`).commitSeq).toBe(seq);
+  }
+  expect(text().length).toBeLessThan(40_000 * 17);
+  expect(rows().length).toBeLessThan(40_000 / 8);
 });
 
 test.each([

@@ -1,8 +1,8 @@
 import { decodeUtf8 } from '#codec';
-import type { Applied, ForgetCommand } from '#contracts';
+import type { Applied, ForgetCommand, ForgottenNamesCommand } from '#contracts';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { dropRow } from '../moves/apply-drop-namespace';
-import { recordForgotten } from '../rows/forgotten-names';
+import { recordForgotten, storeForgotten } from '../rows/forgotten-names';
 import { NOTHING_SKIPPED, ownershipKey, readOwnership } from '../rows/ownerships';
 import { unchanged } from '../rows/rejection';
 import { NAMESPACE_TABLES, Table } from '../store/format';
@@ -39,6 +39,17 @@ export function applyForget(state: BatchState, { ns, generation }: ForgetCommand
     if (namespace) state.noteEmptied(namespace.number);
   }
   return unchanged({ kind: 'done', commitSeq: state.counters.commitSeq, results: [] });
+}
+
+export function* applyForgottenNames(state: BatchState, { names }: ForgottenNamesCommand): Steps<Applied> {
+  const { rows, counters } = state;
+  for (const name of names) {
+    if (state.takePause()) yield;
+    storeForgotten(rows, name);
+    // The next change of this name must be above its last one.
+    if (name.commitSeq > counters.commitSeq) counters.commitSeq = name.commitSeq;
+  }
+  return unchanged({ kind: 'done', commitSeq: counters.commitSeq, results: [] });
 }
 
 /** The namespace must have no data. Positions belong to the group, so a later namespace of this name repeats none. */

@@ -147,6 +147,12 @@ export const HEAVY_USES: Readonly<Record<Command['kind'], Uses>> = {
   },
   removal: { begins: (group) => void group.succeed({ kind: 'removal', ns: RUNS_NS }) },
   forget: { ownership: (group) => void group.succeed({ kind: 'forget', ns: RUNS_NS, generation: 0 }) },
+  forgottenNames: {
+    'a full page': (group) => {
+      const names = listOf(960, (at) => ({ hash: [at, at], commitSeq: 1 as CommitSeq }) as const);
+      group.succeed({ kind: 'forgottenNames', ns: '*', names });
+    },
+  },
   rewind: { begins: (group) => void rewind(group, LARGE_NS, group.commitSeq) },
   rewindStep: {
     'stops all runs': (group) => void rewind(group, RUNS_NS, 0),

@@ -1,5 +1,5 @@
 import { type NamespaceSettings, NO_SETTINGS } from '#replication';
-import { readNamespace } from '#state-machine';
+import { firstWatchable, hasErasures, readNamespace } from '#state-machine';
 import { DistantCluster } from './distant-cluster';
 
 /** Goal: an active pin leaves no old bytes outside, at a bounded cost. Method: searching the disks of simulated nodes. */
@@ -73,6 +73,30 @@ test('the pin of a pattern, and then an own pin, erase a namespace that was forg
   expect(regionsWithBytes()).toEqual(['eu', 'us']);
   await activate('t/gone', { regions: ['eu'] });
   expect(regionsWithBytes()).toEqual(['eu']);
+});
+
+describe('a name that was forgotten before its pattern got other homes', () => {
+  const ns = 't/gone';
+  const storeOf = () => cluster.leaderOf(ns)!.node!['context'].driver.get(cluster.groupOf(ns))!.store;
+
+  it('lets no watcher skip its deletions', async () => {
+    await writeAndForget(ns);
+    const first = firstWatchable(storeOf(), ns);
+    await activate('t/*', { regions: ['eu', 'us'] });
+    expect([firstWatchable(storeOf(), ns), firstWatchable(storeOf(), 't/new')]).toEqual([first, 1]);
+  });
+
+  it.each(['a removal', 'an erasure'])('leaves its former home by %s', async (way) => {
+    await writeAndForget(ns);
+    await activate('t/*', { regions: ['eu', 'us'] });
+    const engine = engineIn('eu');
+    const erasure = { kind: 'erasure', ns, filter: {} } as const;
+    await cluster.response<unknown>(
+      way === 'a removal' ? engine.removals.start(ns) : engine.write(erasure, { timeoutMs: 5_000 }),
+    );
+    while (hasErasures(storeOf(), ns)) await cluster.wait(200);
+    expect(regionsWithBytes()).toEqual([]);
+  });
 });
 
 test('an own pin erases a forgotten namespace from its home', async () => {

@@ -24,10 +24,12 @@ import { ClosingSteps, type ClosingStepsOptions, isSettled } from './closing-ste
 import type { RewriteRequest, RewriteResponse } from './erasure-messages';
 import { type ChosenErasure, queuePages, RoundChoice } from './erasure-queue';
 import { ErasureSteps, type ErasureStepsOptions, inBatches } from './erasure-steps';
+import { FormerHomes, type FormerHomesOptions } from './former-homes';
 import { RowRemovals } from './row-removals';
 import type { SnapshotErasures } from './snapshot-erasures';
 
 export interface ErasuresOptions extends ErasureStepsOptions, ClosingStepsOptions {
+  readonly writer: ClosingStepsOptions['writer'] & FormerHomesOptions['writer'];
   readonly time: NodeTime;
   /** Rounds that a group may use at once. */
   readonly roundsPerDay: number;
@@ -62,6 +64,7 @@ export class Erasures {
   private readonly steps: ErasureSteps;
   private readonly removals: RowRemovals;
   private readonly closing: ClosingSteps;
+  private readonly formerHomes: FormerHomes;
   private readonly busy = new Set<Replica>();
   /** The queue is not read before this time, unless the situation of its rounds changes. */
   private readonly pauses = new WeakMap<Replica, { readonly situation: string; readonly untilMs: number }>();
@@ -73,6 +76,7 @@ export class Erasures {
     this.steps = new ErasureSteps(options);
     this.removals = new RowRemovals(this.steps);
     this.closing = new ClosingSteps(options, this.steps);
+    this.formerHomes = new FormerHomes(options);
   }
 
   stage(replica: Replica): Stage {
@@ -118,6 +122,7 @@ export class Erasures {
       waiting.hasBegun ||= page.some(({ erasure }) => erasure.snapshots !== undefined);
       await this.closing.take(replica, closing);
     }
+    if (waiting.count === 0) this.formerHomes.clear(replica);
     this.pauses.set(replica, { situation, untilMs: startMs + waiting.count * PAUSE_PER_ERASURE_MS });
     return waiting;
   }
@@ -133,7 +138,8 @@ export class Erasures {
           this.removals.add(replica, pending.ns);
         }
         // It must not complete while an earlier erasure still removes the same data.
-        if (pending.ns !== removingIn) waiting.push(pending);
+        if (pending.ns !== removingIn && (await this.formerHomes.include(replica, pending)))
+          waiting.push(pending);
       }
       yield waiting;
     }

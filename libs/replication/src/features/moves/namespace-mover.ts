@@ -155,7 +155,7 @@ export class NamespaceMover {
       state === 'loading' || (state !== undefined && wasWritten(store, ns)) || mayBeForgotten(store, ns);
     // Recorded first, because nothing shows it once the rows are gone.
     if (hasBytes && (!visited.includes(group) || confined?.[group] !== undefined))
-      return this.options.writer.writeNamespace(withGroup(document, group));
+      return this.options.writer.writeNamespace({ ...withGroup(document, group), cleared: undefined });
     // A removal has left its rows as a draft. They must be gone before the files are rewritten.
     if (hasDraft(store, ns)) return;
     const propose = (command: Command) => this.propose(replica, command);

@@ -1,14 +1,25 @@
-import { commitSeq, type CommitSeq, type GroupId, type OwnershipCommand, StateError } from '#contracts';
-import { namespacesAfter, readNamespace } from '#state-machine';
+import {
+  type CommandOutcome,
+  commitSeq,
+  type CommitSeq,
+  type GroupId,
+  type OwnershipCommand,
+  StateError,
+} from '#contracts';
+import { forgottenNamePages, namespacesAfter, readNamespace } from '#state-machine';
 import type { HomeChange } from '../../cluster/documents';
 import { acceptsNamespaces } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { StoredPattern } from '../../cluster/patterns';
 import { moved } from '../../errors';
 import { homeRuleRow } from '../../group/home-rules';
+import { patternOf } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
 
-export type HomeChangesOptions = Pick<NodeContext, 'directory' | 'writer' | 'clock' | 'gather'>;
+export type HomeChangesOptions = Pick<
+  NodeContext,
+  'directory' | 'writer' | 'clock' | 'gather' | 'forwarding'
+>;
 
 type Row = Pick<OwnershipCommand, 'ns' | 'state' | 'generation'> & { readonly seqFloor?: CommitSeq };
 
@@ -20,6 +31,7 @@ const NAMES_PER_STEP = 100;
  *
  * 1. The leader of each old home gives its namespaces a document and an ownership row, so that they no longer depend on
  *    their home. It closes the prefix in its log, and repeats that for the namespaces that were created in between.
+ *    The new homes get its forgotten names, whose watchers must not skip their last deletions.
  * 2. The last of these leaders makes the new homes those of the pattern.
  * 3. The leader of each new home records the namespaces and longer patterns that other groups serve. It then opens the
  *    prefix in its log, above all positions of the old homes.
@@ -44,11 +56,14 @@ export class HomeChanges {
     const { prefix, generation } = pattern;
     // New namespaces wait between closing and opening, so the old homes stay open while a new one can't take over.
     if (!(await this.areLed(to))) return;
+    const startSeq = replica.commitSeq;
     await this.detachNamespaces(replica, pattern);
+    await this.passForgottenNames(replica, pattern, { to, afterSeq: 0 });
     await this.record(replica, pattern, [
       { generation: generation - 1, ...homeRuleRow(prefix, replica.group, []) },
     ]);
     await this.detachNamespaces(replica, pattern);
+    await this.passForgottenNames(replica, pattern, { to, afterSeq: startSeq });
     const { document, change } = await this.current(pattern);
     const closing = change.closing.filter((group) => group !== replica.group);
     await this.options.writer.writePattern({
@@ -94,6 +109,25 @@ export class HomeChanges {
     await this.record(replica, pattern, this.missingRows(replica, prefix));
   }
 
+  /** A hash doesn't show its prefix, so this includes the names of other patterns. Repeating it changes nothing. */
+  private async passForgottenNames(
+    { store, group }: Replica,
+    { prefix }: StoredPattern,
+    { to, afterSeq }: { readonly to: readonly GroupId[]; readonly afterSeq: number },
+  ): Promise<void> {
+    const others = to.filter((home) => home !== group);
+    for (const page of forgottenNamePages(store)) {
+      const names = page.filter((name) => name.commitSeq > afterSeq);
+      if (names.length === 0) continue;
+      const command = { kind: 'forgottenNames', ns: patternOf(prefix), names } as const;
+      refuseRejected(
+        await Promise.all(
+          others.map((home) => this.options.forwarding.submit(home, command, STEP_TIMEOUT_MS)),
+        ),
+      );
+    }
+  }
+
   /** Returns rows for the namespaces with a document whose state in a group would otherwise follow the prefix. */
   private missingRows(replica: Replica, prefix: string): readonly Row[] {
     const { directory } = this.options;
@@ -123,8 +157,7 @@ export class HomeChanges {
           }),
         ),
       );
-      const rejection = outcomes.find((outcome) => outcome.kind === 'rejected');
-      if (rejection !== undefined) throw new StateError(rejection.code, rejection.detail);
+      refuseRejected(outcomes);
     }
   }
 
@@ -147,6 +180,11 @@ export class HomeChanges {
       .filter(({ role }) => role === 'leader');
     return groups.every((group) => leaders.some((leader) => leader.group === group));
   }
+}
+
+function refuseRejected(outcomes: readonly CommandOutcome[]): void {
+  const rejection = outcomes.find((outcome) => outcome.kind === 'rejected');
+  if (rejection !== undefined) throw new StateError(rejection.code, rejection.detail);
 }
 
 /** Yields pages of the names with a prefix that have rows in a group. */
