@@ -28,11 +28,13 @@ export type HistoryCommand =
   | ForgetCommand
   | ForgottenNamesCommand;
 
+const HAS_SETTINGS = 1;
+
 export function writeHistoryCommand(writer: ByteWriter, command: HistoryCommand): void {
   if (command.kind === 'erasureRound') return writeRound(writer, command);
   writer.string(command.ns);
   if (command.kind === 'erasure') return writer.string(JSON.stringify(command.filter));
-  if (command.kind === 'removal') return writer.varint(command.ends ?? 0);
+  if (command.kind === 'removal') return writeRemoval(writer, command);
   if (command.kind === 'forget') return writer.varint(command.generation);
   if (command.kind === 'forgottenNames') return writeNames(writer, command.names);
   writer.varint(command.kind === 'trim' ? command.retentionBytes : command.id);
@@ -83,7 +85,7 @@ export function readHistoryCommand(kind: number, reader: ByteReader): HistoryCom
         nodes: readNodes(reader),
       };
     case CommandKind.removal:
-      return { kind: 'removal', ns: reader.string(), ends: reader.varint() || undefined };
+      return readRemoval(reader);
     case CommandKind.forget:
       return { kind: 'forget', ns: reader.string(), generation: reader.varint() };
     case CommandKind.forgottenNames:
@@ -119,6 +121,18 @@ function parseFilter(json: string): ErasureFilter {
   } catch {
     throw new CodecError('the filter of an erasure is not JSON');
   }
+}
+
+function writeRemoval(writer: ByteWriter, { ends = 0, hasSettings }: RemovalCommand): void {
+  writer.varint(ends);
+  if (hasSettings) writer.u8(HAS_SETTINGS);
+}
+
+function readRemoval(reader: ByteReader): RemovalCommand {
+  const command = { kind: 'removal', ns: reader.string(), ends: reader.varint() || undefined } as const;
+  if (reader.remaining === 0) return command;
+  if (reader.u8() !== HAS_SETTINGS) throw new CodecError('unknown flag of a removal');
+  return { hasSettings: true, ...command };
 }
 
 function writeNames(writer: ByteWriter, names: readonly ForgottenName[]): void {

@@ -30,6 +30,8 @@ export interface RemovalCommand {
   readonly ns: string;
   /** The id of a completed removal that this command ends instead. The name can then be written again. */
   readonly ends?: number | undefined;
+  /** Whether the namespace has settings of its own, which only group 0 stores. */
+  readonly hasSettings?: true | undefined;
   readonly provenance?: Provenance | undefined;
 }
 
@@ -130,6 +132,8 @@ export interface ErasureStatus {
   readonly givenUp?: readonly GivenUp[] | undefined;
   /** Only for a removal: the namespaces that were forked from this one. */
   readonly forks?: readonly string[] | undefined;
+  /** Only for a removal: the name had neither rows nor settings. */
+  readonly foundNothing?: true | undefined;
   /** Until it is done: the pace of its group, and whether its own round has opened. */
   readonly pace?: (RoundPace & { readonly isInRound: boolean }) | undefined;
 }

@@ -78,6 +78,7 @@ export function describeErasure(terminal: Terminal, noun: 'erasure' | 'removal',
   terminal.out(
     `${noun} ${id}: ${state}; objects: ${objects}, versions: ${versions}${streams ? `, streams: ${streams}` : ''}\n`,
   );
+  if (erasure.found_nothing) terminal.out('found no data and no settings\n');
   if (erasure.receipt_due_at) terminal.out(`receipt due: ${erasure.receipt_due_at}\n`);
   if (pending.length > 0) terminal.out(`waiting for: ${pending.join(', ')}\n`);
   if (erasure.waiting_for_disk) terminal.out(diskWaitLines(erasure.waiting_for_disk));
@@ -88,5 +89,6 @@ export function describeErasure(terminal: Terminal, noun: 'erasure' | 'removal',
     receipt.nodes.map(({ node, region, erased_at: time }) => [node, region, time]),
   );
   terminal.out(`not covered: ${receipt.not_covered.join(', ')}\n`);
+  if (receipt.backups_expire_at) terminal.out(`in backups until: ${receipt.backups_expire_at}\n`);
   if (receipt.forks.length > 0) terminal.out(`forks: ${receipt.forks.join(', ')}\n`);
 }

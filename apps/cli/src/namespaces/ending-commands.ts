@@ -79,9 +79,16 @@ export function removeCommand(terminal: Terminal): Command {
     .action(async (ns: string, options: EndingOptions) => {
       if (ns.endsWith('*')) throw new UsageError('a pattern cannot be removed; name one namespace');
       await confirm(terminal, options, `This erases all data and history of ${ns}, and cannot be undone.`);
-      const started = await new AdminClient(options, terminal).send('POST', `${pathOf(ns)}/removal`);
+      const started = (await new AdminClient(options, terminal).send(
+        'POST',
+        `${pathOf(ns)}/removal`,
+      )) as Erasure;
+      if (started.found_nothing)
+        terminal.err(
+          `warning: ${ns} has no data and no settings. Check the name, unless you have removed it before.\n`,
+        );
       terminal.err(`started; see its progress with: agentstate namespaces removal ${ns}\n`);
-      await report(terminal, options, started as Erasure);
+      await report(terminal, options, started);
     });
 }
 

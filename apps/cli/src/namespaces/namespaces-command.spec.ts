@@ -106,6 +106,14 @@ test('remove waits for the receipt', async () => {
   expect(received()).toEqual([`POST ${PATH}/removal`, `GET ${PATH}/removal`]);
 });
 
+test('remove warns of a name without data and settings', async () => {
+  const removal = { id: '7', ns: 'typo', state: 'queued', objects: 0, versions: 0, waiting_for: [] };
+  node.reply = { status: 202, text: JSON.stringify({ ...removal, found_nothing: true }) };
+  const { err, out, code } = await run('remove typo --yes');
+  expect([code, err]).toEqual([0, expect.stringContaining('typo has no data and no settings')]);
+  expect(out).toContain('found no data and no settings');
+});
+
 test('shows the target group of a moving namespace', async () => {
   node.reply = { status: 200, text: JSON.stringify({ ...PINNED, state: 'moving', moving_to_group_id: 3 }) };
   expect((await run('get agent://demo')).out).toContain('  moving to 3  ');

@@ -38,7 +38,11 @@ export function applyRemoval(state: BatchState, command: RemovalCommand, tsMs: n
 }
 
 /** Hides all rows at once, as a discarded draft. The name gets a new number, whose only row is the erasure. */
-function begin(state: BatchState, { ns: name, provenance }: RemovalCommand, tsMs: number): Applied {
+function begin(
+  state: BatchState,
+  { ns: name, provenance, hasSettings }: RemovalCommand,
+  tsMs: number,
+): Applied {
   const { counters, rows } = state;
   const removed = state.namespace(name);
   const forks = removed ? readLinksOf(rows, removed.number, { limit: LIMITS.pageRows }) : [];
@@ -58,6 +62,7 @@ function begin(state: BatchState, { ns: name, provenance }: RemovalCommand, tsMs
     provenance,
     startedMs: tsMs,
     isRemoval: true,
+    foundNothing: removed || hasSettings ? undefined : true,
     isUncounted: true,
     forks: forks.map((fork) => fork.ns),
     origin: removed && readOrigin(rows, removed.number)?.source.ns,

@@ -20,7 +20,10 @@ import type { StateReader } from '../store/state-reader';
 export const PHASES = ['objects', 'versions', 'streams', 'records', 'marks', 'files'] as const;
 
 /** An erasure in progress; see FORMAT.md, "Erasures". */
-export interface Erasure extends Pick<ErasureStatus, 'id' | 'provenance' | 'startedMs' | 'forks'> {
+export interface Erasure extends Pick<
+  ErasureStatus,
+  'id' | 'provenance' | 'startedMs' | 'forks' | 'foundNothing'
+> {
   /** Set if it erases the whole namespace. It then has no filter, and begins in the phase `marks`. */
   readonly isRemoval?: true | undefined;
   /** In the removal of a fork: the namespace that links to it. */
@@ -158,7 +161,7 @@ function paceOf(
 }
 
 export function statusOf(reader: StateReader, ns: string, erasure: Erasure): ErasureStatus {
-  const { id, provenance, startedMs, objects, versions, streams, snapshots, givenUp } = erasure;
+  const { id, provenance, startedMs, objects, versions, streams, snapshots, givenUp, foundNothing } = erasure;
   const status = {
     id,
     provenance,
@@ -168,6 +171,7 @@ export function statusOf(reader: StateReader, ns: string, erasure: Erasure): Era
     streams,
     nodes: [],
     ...(givenUp && { givenUp }),
+    ...(foundNothing && { foundNothing }),
   };
   if (erasure.receipt) return { ...status, state: 'rewriting', nodes: erasure.receipt.nodes };
   const waiting = snapshots ? 'rewriting' : 'queued';

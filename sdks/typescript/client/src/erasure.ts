@@ -17,6 +17,8 @@ export interface Erasure extends Provenance {
   readonly versions: number;
   /** The number of streams that were erased with the objects that own them. Absent for 0. */
   readonly streams?: number;
+  /** Only for a removal: present if the name had no data and no settings, for example because it is misspelt. */
+  readonly found_nothing?: true;
   /** While `rewriting`: the nodes that have not confirmed yet. */
   readonly waiting_for: readonly string[];
   /** Present while the erasure, or a move that it waits for, lacks disk space. */
@@ -45,6 +47,8 @@ export interface ErasureReceipt {
   readonly nodes: readonly ErasedNode[];
   /** Kinds of places that may still have the data, such as `backups`. */
   readonly not_covered: readonly string[];
+  /** The time by which the backups lose the data, RFC 3339. Absent without backups, or if they never expire. */
+  readonly backups_expire_at?: string;
   /** Up to 1,000 namespaces that were forked from this one. Each needs its own erasure. */
   readonly forks: readonly string[];
 }

@@ -2,6 +2,7 @@ import { ApiProperty, ApiPropertyOptional } from '@nestjs/swagger';
 import type { ErasureStatus, NodeConfirmation } from '#contracts';
 import { formatTime, receiptDueMs } from '#state-machine';
 import { nodeOf } from '#replication';
+import type { ServerConfig } from '../../config';
 import { GivenUpView, givenUpViews } from '../snapshots/snapshots-given-up.view';
 import { DiskShortageView } from './disk-shortage.view';
 
@@ -15,6 +16,11 @@ const NOT_COVERED = [
   'removed_nodes',
   'server_logs',
 ];
+
+/** A backup keeps the base before its oldest moment, and gets a new base about once a day. */
+const BACKUP_OVERHANG_MS = 2 * 86_400_000;
+
+type ViewConfig = Pick<ServerConfig, 'erasureRoundsPerDay' | 'backupTargets' | 'backupRetentionSeconds'>;
 
 class ErasedNodeView {
   @ApiProperty({ example: 'node-1' })
@@ -36,6 +42,13 @@ class ReceiptView {
 
   @ApiProperty({ type: [String], example: NOT_COVERED, description: 'Places that may still have the data' })
   not_covered!: readonly string[];
+
+  @ApiPropertyOptional({
+    format: 'date-time',
+    description:
+      'Time by which the backups lose the data, if uploads continue; absent without backups or their retention',
+  })
+  backups_expire_at?: string;
 
   @ApiProperty({ type: [String], description: 'Up to 1,000 namespaces that were forked from this one' })
   forks!: readonly string[];
@@ -79,6 +92,9 @@ export class ErasureView {
   })
   streams?: number;
 
+  @ApiPropertyOptional({ description: 'Only for a removal: true if the name had no data and no settings' })
+  found_nothing?: boolean;
+
   @ApiProperty({ type: [String], description: 'While rewriting: the nodes that have not confirmed yet' })
   waiting_for!: readonly string[];
 
@@ -102,12 +118,12 @@ export function viewOf(
   ns: string,
   erasure: ErasureStatus,
   forks: readonly string[],
-  roundsPerDay: number,
+  config: ViewConfig,
 ): ErasureView {
   const { id, state, provenance, startedMs, completedMs, objects, versions, streams = 0 } = erasure;
   const nodes = wholeNodes(erasure.nodes);
   const waiting_for = nodes.filter(({ erasedMs }) => erasedMs === undefined).map(({ name }) => name);
-  const dueMs = receiptDueMs(erasure, roundsPerDay);
+  const dueMs = receiptDueMs(erasure, config.erasureRoundsPerDay);
   const view = {
     id: `${id}`,
     ns,
@@ -117,6 +133,7 @@ export function viewOf(
     objects,
     versions,
     ...(streams > 0 && { streams }),
+    ...(erasure.foundNothing && { found_nothing: true }),
     waiting_for,
     ...(dueMs !== undefined && { receipt_due_at: formatTime(dueMs) }),
   };
@@ -129,10 +146,19 @@ export function viewOf(
       erased_at: formatTime(erasedMs),
     })),
     not_covered: notCovered(erasure),
+    ...backupsExpiry(completedMs, config),
     forks,
     ...(erasure.givenUp && { restore_points_given_up: givenUpViews(erasure.givenUp) }),
   };
   return { ...view, receipt };
+}
+
+function backupsExpiry(
+  completedMs: number,
+  { backupTargets, backupRetentionSeconds }: ViewConfig,
+): Pick<ReceiptView, 'backups_expire_at'> {
+  if (backupTargets.size === 0 || backupRetentionSeconds === 0) return {};
+  return { backups_expire_at: formatTime(completedMs + backupRetentionSeconds * 1_000 + BACKUP_OVERHANG_MS) };
 }
 
 function notCovered({ versions, forks }: ErasureStatus): readonly string[] {

@@ -151,7 +151,7 @@ export class ErasuresController {
       ns,
       outcome.erasure,
       forks.map((fork) => fork.ns),
-      this.config.erasureRoundsPerDay,
+      this.config,
     );
   }
 }

@@ -59,6 +59,6 @@ export class RemovalsController {
   }
 
   private view(ns: string, removal: ErasureStatus): ErasureView {
-    return viewOf(ns, removal, removal.forks ?? [], this.config.erasureRoundsPerDay);
+    return viewOf(ns, removal, removal.forks ?? [], this.config);
   }
 }

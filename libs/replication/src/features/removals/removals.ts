@@ -8,7 +8,7 @@ import {
 } from '#contracts';
 import { evaluateRead, readNamespace, readPendingErasure, readRemovalReceipt } from '#state-machine';
 import { parseStored } from '../../cluster/documents';
-import { earlierGroups } from '../../cluster/earlier-groups';
+import { earlierGroups, joinGivenUp } from '../../cluster/earlier-groups';
 import type { NodeContext } from '../../cluster/node-context';
 import { isMoved, noLeader } from '../../errors';
 import { refuseUnsupported } from '../../group/command-rules';
@@ -49,7 +49,8 @@ export class Removals implements RemovalOperations {
     if (ns.startsWith(RESERVED_NAMESPACE_PREFIX))
       throw new StateError('namespace_denied', `Namespaces under ${RESERVED_NAMESPACE_PREFIX} are reserved.`);
     await writer.refreshed();
-    const command = { kind: 'removal', ns, provenance } as const;
+    const hasSettings = directory.namespaces.get(ns)?.dropped === false || undefined;
+    const command = { kind: 'removal', ns, provenance, hasSettings } as const;
     refuseUnsupported(command, directory.commandLevel);
     const outcome = await this.inGroupOf(ns, (group) => forwarding.submit(group, command, TIMEOUT_MS));
     if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
@@ -87,9 +88,10 @@ export class Removals implements RemovalOperations {
     await replica.readLinearizable(() => undefined, clock.monotonicMs() + TIMEOUT_MS);
     const receipt = readRemovalReceipt(replica.store, ns);
     if (receipt === undefined) return;
-    if (this.storedReceipt(ns)?.id !== receipt.id) {
+    const earlier = this.storedReceipt(ns);
+    if (earlier?.id !== receipt.id) {
       await this.unlinkFromOrigin(replica, ns, receipt.id);
-      await this.storeReceipt(ns, receipt);
+      await this.storeReceipt(ns, withEarlierFindings(receipt, earlier));
     }
     if (directory.namespaces.get(ns)?.dropped === false) await this.namespaces.remove(ns);
     const document = directory.namespaces.get(ns);
@@ -176,4 +178,12 @@ export class Removals implements RemovalOperations {
       await new Promise<void>((resolve) => clock.after(ROUTE_AGAIN_MS, resolve));
     }
   }
+}
+
+/** A repetition must not replace the only record of the erased data and its forks with an empty one. */
+function withEarlierFindings(receipt: ErasureStatus, earlier: ErasureStatus | undefined): ErasureStatus {
+  if (!receipt.foundNothing || earlier === undefined) return receipt;
+  const { id, nodes, completedMs, givenUp = [] } = receipt;
+  const allGivenUp = joinGivenUp([...(earlier.givenUp ?? []), ...givenUp]);
+  return { ...earlier, id, nodes, completedMs, givenUp: allGivenUp.length > 0 ? allGivenUp : undefined };
 }

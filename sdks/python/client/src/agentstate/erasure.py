@@ -36,6 +36,8 @@ class ErasureReceipt(WireModel):
     """Every node of the cluster."""
     not_covered: list[str]
     """Kinds of places that may still have the data, such as ``backups``."""
+    backups_expire_at: str | None = None
+    """The time by which the backups lose the data. Absent without backups, or if they never expire."""
     forks: list[str] = []
     """Up to 1,000 namespaces that were forked from this one. Each needs its own erasure."""
 
@@ -57,6 +59,8 @@ class Erasure(_Change):
     """The number of all erased versions."""
     streams: int = 0
     """The number of streams that were erased with the objects that own them."""
+    found_nothing: bool = False
+    """Only for a removal: whether the name had no data and no settings, for example because it is misspelt."""
     waiting_for: list[str] = []
     """While ``rewriting``: the nodes that have not confirmed yet."""
     waiting_for_disk: list[DiskShortage] = []
