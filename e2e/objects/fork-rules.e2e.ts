@@ -227,5 +227,5 @@ it('names forks in the receipt of an erasure, and never replaces a receipt', asy
   const copy = `${fork.name}-copy`;
   await fork.fork(copy);
   await clientWith().namespace(copy).fork(fork.name);
-  expect(await fork.erasure(ofFork.id)).toEqual(ofFork);
+  expect(await fork.erasure(ofFork.id)).toEqual({ ...ofFork, receipt: { ...ofFork.receipt, forks: [copy] } });
 });

@@ -72,12 +72,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const moves = movesPart(context, reservations.copies);
   const namespaces = namespacesPart(context, moves);
   const removals = removalsPart(context, namespaces.operations);
-  const forks = forksPart(
-    context,
-    settings,
-    { namespaces: namespaces.operations, removals: removals.operations },
-    reservations.copies,
-  );
+  const forks = forksPart(context, settings, { namespaces, removals }, reservations.copies);
   const rewinds = rewindsPart(context, settings, namespaces.operations, reservations.copies);
   const regions = regionsPart(context, settings);
   const erasure = erasurePart(context, settings, snapshots, removals.end);

@@ -1,7 +1,8 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import type { NamespacesPart } from '../namespaces/namespaces-part';
+import type { RemovalsPart } from '../removals/removals-part';
 import type { LogCopies } from '../reservations/log-copies';
-import type { ForksOptions } from './fork-builder';
 import type { ForkOperations } from './fork-operations';
 import { forkRoomStage } from './fork-room';
 import { Forks } from './forks';
@@ -15,11 +16,16 @@ export interface ForksPart extends NodePart {
 export function forksPart(
   context: NodeContext,
   defaults: DefaultSettings,
-  operations: Pick<ForksOptions, 'namespaces' | 'removals'>,
+  { namespaces, removals }: { readonly namespaces: NamespacesPart; readonly removals: RemovalsPart },
   copies: LogCopies,
 ): ForksPart {
   return {
-    operations: new Forks({ ...defaults, ...context, ...operations }),
+    operations: new Forks({
+      ...defaults,
+      ...context,
+      namespaces: namespaces.operations,
+      removals: removals.operations,
+    }),
     stage: (replica) => forkRoomStage(context, copies, replica),
   };
 }
