@@ -233,6 +233,12 @@ export function commandNamespace(
   return { ns: reader.string(), isWrite };
 }
 
+/** Reads only the kind of any other command. */
+export function removalIn(bytes: Uint8Array): Extract<CommandView, { kind: 'removal' }> | undefined {
+  const view = bytes[1] === CommandKind.removal ? viewCommand(bytes) : undefined;
+  return view?.kind === 'removal' ? view : undefined;
+}
+
 /** The proposal time of a command, in milliseconds since 1970. */
 export function commandTime(bytes: Uint8Array): number {
   return new ByteReader(bytes, STAMP_OFFSET, COMMAND_HEADER_BYTES).u48();

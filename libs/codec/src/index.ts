@@ -9,6 +9,7 @@ export {
   commandNamespace,
   commandTime,
   decodeCommand,
+  removalIn,
   viewCommand,
   type CommandView,
 } from './command-decoder';

@@ -108,6 +108,7 @@ export {
   snapshotGroupsOf,
 } from './restore/meta-queries';
 export { OverlaidStore } from './restore/overlaid-store';
+export { type RepeatedRemoval, repeatRemovals, type RequestedRemoval } from './restore/repeat-removals';
 export { rollForward, type RolledState, type RollTarget } from './restore/roll-forward';
 export type {
   CheckpointDraft,

@@ -12,6 +12,7 @@ import {
 import type {
   LostGroup,
   NodeIdentity,
+  RepeatedRemoval,
   RestoredGroup,
   StateStore,
   RolledState,
@@ -23,6 +24,7 @@ import { openNodeLog } from '../data/stored-groups';
 import { sha256 } from '../data/sha256';
 import { CommandFailure } from '../terminal';
 import { lastPosition } from './last-position';
+import { laterRemovals } from './later-removals';
 import type { RestorePlan } from './restore-plan';
 import { dropDeletedRows, loadCheckpoint, type RestoredStates } from './shared-values';
 
@@ -36,6 +38,7 @@ export interface Restored {
   readonly lost: readonly LostGroup[];
   /** The groups that the snapshot or the backup should have had. */
   readonly missing: readonly GroupId[];
+  readonly removals: readonly RepeatedRemoval[];
 }
 
 /** The log of a new group begins after this entry. */
@@ -59,7 +62,7 @@ export async function buildRestored(
   options: { readonly nowMs: number; readonly onProgress: OnProgress },
 ): Promise<Restored> {
   const { RocksStateStores, IdentityFile } = await import('#storage');
-  const { alignHomes, beginAlone, beginLost, homeGroupsIn, lostGroups, takeOverMeta } =
+  const { alignHomes, beginAlone, beginLost, homeGroupsIn, lostGroups, repeatRemovals, takeOverMeta } =
     await import('#replication');
   const { record } = plan;
   const memory = { ...STATE_MEMORY, shares: Math.max(1, record.parts.length - 1) };
@@ -73,6 +76,7 @@ export async function buildRestored(
     const rolled = await rollAll(plan, states, options.onProgress);
     // The log of a backup has both the erased objects and their erasure, which the restored node doesn't repeat.
     if (plan.isBackup === true && (await erasureRounds(states)) > rounds) await dropDeletedRows(states);
+    const later = await laterRemovals(plan, opened);
     const meta = opened.get(META_GROUP) as StateStore;
     const identities = new IdentityFile(building);
     const incarnation = await identities.incarnation();
@@ -96,6 +100,7 @@ export async function buildRestored(
     const member = takeOverMeta(meta, { ...self, member: known }, { digest: sha256, timeMs });
     const homeGroups = homeGroupsIn(meta) ?? Math.max(1, ...opened.keys());
     alignHomes(opened, homeGroups);
+    const removals = repeatRemovals(opened, later, { homeGroups, digest: sha256 });
     const groups: RestoredGroup[] = [];
     for (const [group, store] of opened) {
       groups.push(beginAlone(store, group, { member, lastSeq }));
@@ -113,7 +118,7 @@ export async function buildRestored(
       homeGroups,
     };
     await identities.save(identity);
-    return { identity, groups, rolled, lost, missing: record.missing ?? [] };
+    return { identity, groups, rolled, lost, removals, missing: record.missing ?? [] };
   } finally {
     for (const store of opened.values()) await store.close();
   }

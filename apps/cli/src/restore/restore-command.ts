@@ -1,7 +1,7 @@
 import path from 'node:path';
 import { Command, Option } from 'commander';
 import { META_GROUP, commitSeq, readTime } from '#contracts';
-import type { LostGroup, RollTarget, SnapshotRecord } from '#replication';
+import type { LostGroup, RepeatedRemoval, RollTarget, SnapshotRecord } from '#replication';
 import { withoutCorruptParts } from '../data/check-parts';
 import { lockData, expectStopped, exists, snapshotIn } from '../data/data-folder';
 import { withLock } from '../data/folder-changes';
@@ -38,9 +38,10 @@ The restored node is a new cluster with a new id. Other nodes can join it with e
 continue above every position ever assigned. A watcher that has seen newer changes receives 410 compacted and must start
 from the current state.
 
-With only --snapshot-id, the result is exactly the snapshot. Without it, the command restores the node's own state and its
-complete log: use this if the node is the only replica left. Writes that other nodes acknowledged without this node are
-then lost. On a terminal the command asks for confirmation unless --yes is given.
+With only --snapshot-id, the result is exactly the snapshot, less the namespaces whose removal has begun since. Without it,
+the command restores the node's own state and its complete log: use this if the node is the only replica left. Writes that
+other nodes acknowledged without this node are then lost. On a terminal the command asks for confirmation unless --yes is
+given.
 
 A snapshot that was taken while a group was unavailable needs --allow-incomplete, and so does a moment of a backup that
 some groups don't reach. The command names these groups.
@@ -153,6 +154,7 @@ async function restoreBackup(from: string, options: RestoreOptions, terminal: Te
     );
     bar.end();
     terminal.out(`restoring ${from} as of ${new Date(timeMs).toISOString()}\n`);
+    terminal.out('repeat the erasures and removals that were requested after this time\n');
     const { describeGaps, groupsOfGaps } = await import('#replication');
     if (groupsOfGaps(gaps).length > 0) terminal.out(`the backup is incomplete: ${describeGaps(gaps)}\n`);
     return buildRestored(
@@ -264,7 +266,8 @@ function explainPlan(plan: RestorePlan): string {
   ].join('\n');
 }
 
-function explainRestored({ identity, groups, rolled, lost, missing }: Restored, kept: string): string {
+function explainRestored(restored: Restored, kept: string): string {
+  const { identity, groups, rolled, lost, missing, removals } = restored;
   const data = groups.filter(({ group }) => group !== META_GROUP);
   return [
     ...rolled.map(
@@ -272,11 +275,18 @@ function explainRestored({ identity, groups, rolled, lost, missing }: Restored, 
         `group ${group}: applied ${entries} log entries, up to position ${commitSeq} at ${new Date(timeMs).toISOString()}`,
     ),
     ...lost.filter(({ isEmpty }) => !isEmpty).map((one) => explainLost(one, missing.includes(one.group))),
+    ...removals.map(explainRemoval),
     `restored node ${identity.name} as the only node of the new cluster ${identity.clusterId}`,
     ...data.map(({ group, commitSeq }) => `group ${group} continues at position ${commitSeq + 1}`),
     `the old data is in ${kept}`,
     '',
   ].join('\n');
+}
+
+function explainRemoval({ ns, hasBegun }: RepeatedRemoval): string {
+  return hasBegun
+    ? `the removal of ${ns} was requested after this moment, and continues`
+    : `the removal of ${ns} can't continue; repeat it after the start: agentstate namespaces remove ${ns}`;
 }
 
 function explainLost({ group, namespaces, isAllowed, isDefault }: LostGroup, isMissing: boolean): string {

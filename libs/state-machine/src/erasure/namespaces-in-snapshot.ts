@@ -1,4 +1,4 @@
-import { decodeUtf8 } from '#codec';
+import { ByteReader, decodeUtf8 } from '#codec';
 import { decodeErasure } from '../rows/erasure-rows';
 import { decodeOwnership } from '../rows/ownerships';
 import { RowsOfNamespace } from '../snapshots/rows-of-namespace';
@@ -12,6 +12,8 @@ const STEP_ROWS = 256;
 export class NamespacesInSnapshot extends RowsOfNamespace {
   private readonly unserved = new Set<string>();
   private readonly withFilter = new Set<string>();
+  /** For each namespace that is being removed, its number since the start of the removal. */
+  private readonly removing = new Map<string, number>();
 
   hasRows(ns: string): boolean {
     return this.found.has(ns);
@@ -25,6 +27,15 @@ export class NamespacesInSnapshot extends RowsOfNamespace {
   /** Whether the snapshot has an erasure of the namespace that still contains its filter. */
   hasFilter(ns: string): boolean {
     return this.withFilter.has(ns);
+  }
+
+  /** Whether a row records a removal in progress. Such rows have no data of their namespace. */
+  isOfRemoval(key: Uint8Array): boolean {
+    const ns = this.ownerOf(key);
+    const number = ns === undefined || !this.isServed(ns) ? undefined : this.removing.get(ns);
+    if (number === undefined) return false;
+    if (key[0] === Table.namespaces) return true;
+    return (key[0] === Table.namespaceNames || key[0] === Table.erasures) && numberIn(key) === number;
   }
 
   /** Learns from the few tables that {@link learn} needs, instead of all rows. Yields after each bounded step. */
@@ -47,7 +58,14 @@ export class NamespacesInSnapshot extends RowsOfNamespace {
         this.unserved.add(ns);
     } else if (key[0] === Table.erasures) {
       const ns = this.ownerOf(key);
-      if (ns !== undefined && decodeErasure(value).filter !== undefined) this.withFilter.add(ns);
+      if (ns === undefined) return;
+      const { filter, isRemoval } = decodeErasure(value);
+      if (filter !== undefined) this.withFilter.add(ns);
+      if (isRemoval) this.removing.set(ns, numberIn(key));
     }
   }
+}
+
+function numberIn(key: Uint8Array): number {
+  return new ByteReader(key, 1).u32();
 }

@@ -121,13 +121,12 @@ export class SnapshotErasures {
 
   private async run(job: Job, { group, namespaces }: RewriteRequest): Promise<void> {
     const { remove, regionPolicy, member, clock, onWarning } = this.options;
+    const scopeOf = (ns: string, ids: readonly number[], isRemoval?: boolean): Removal['of'] =>
+      isRemoval ? 'data' : this.sourceOf(job, { group, ns }, ids);
     const removals = namespaces.map(({ ns, ids, groups, isRemoval }): Removal => ({
       ns,
       // The filter must not leave the regions of a pin, and no row of the namespace belongs outside of them.
-      of:
-        !isRemoval && regionPolicy.allows(group, member)
-          ? this.sourceOf(job, { group, ns }, ids)
-          : 'namespace',
+      of: regionPolicy.allows(group, member) ? scopeOf(ns, ids, isRemoval) : 'namespace',
       // A later part has only the removal itself, or a new namespace of that name.
       mayBeIn: (part) =>
         isRemoval && part.group === group ? part.index <= job.index : groups.includes(part.group),

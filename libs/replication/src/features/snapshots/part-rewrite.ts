@@ -24,8 +24,11 @@ export interface ErasureSource {
 export interface Removal {
   /** With `of: 'namespace'`, it can be a pattern. */
   readonly ns: string;
-  /** All its rows, the filters of erasures that were in progress, or the objects of these erasures. */
-  readonly of: 'namespace' | 'filters' | ErasureSource;
+  /**
+   * All its rows, all but those of its own removal, the filters of erasures that were in progress, or the objects of these
+   * erasures.
+   */
+  readonly of: 'namespace' | 'data' | 'filters' | ErasureSource;
   /** Selects among the parts of this cluster. Those from before a restore have other positions, and are all read. */
   readonly mayBeIn: (part: SnapshotPart) => boolean;
 }
@@ -58,6 +61,8 @@ export class PartRewrite {
   private found: readonly Removal[] = [];
   /** The namespaces that lose all their rows. */
   private dropped: ReadonlySet<string | undefined> = new Set();
+  /** Those of them whose removal must continue after a restore. */
+  private removed: ReadonlySet<string | undefined> = new Set();
 
   constructor(
     private readonly snapshotId: string,
@@ -87,8 +92,11 @@ export class PartRewrite {
     this.found = removals.filter(
       ({ ns, of }) => rows.hasRows(ns) && (of !== 'filters' || rows.hasFilter(ns) || !rows.isServed(ns)),
     );
-    const dropped = this.found.filter(({ ns, of }) => of === 'namespace' || !rows.isServed(ns));
+    const dropped = this.found.filter(
+      ({ ns, of }) => of === 'namespace' || of === 'data' || !rows.isServed(ns),
+    );
     this.dropped = new Set(dropped.map(({ ns }) => ns));
+    this.removed = new Set(dropped.filter(({ of }) => of === 'data').map(({ ns }) => ns));
     return this.found.length > 0 || hasDeletedRows(part);
   }
 
@@ -152,7 +160,10 @@ export class PartRewrite {
   }
 
   private keeps(key: Uint8Array): boolean {
-    return isSnapshotRow(key) && (this.dropped.size === 0 || !this.dropped.has(this.rows.ownerOf(key)));
+    if (!isSnapshotRow(key)) return false;
+    if (this.dropped.size === 0) return true;
+    const ns = this.rows.ownerOf(key);
+    return !this.dropped.has(ns) || (this.removed.has(ns) && this.rows.isOfRemoval(key));
   }
 
   /** Resolves with whether the part changes, here or by {@link keeps}. */
