@@ -131,6 +131,7 @@ it('reads no document of an idle tenant, periodically or for another tenant', as
   }
   const copies = jest.spyOn(NamespaceOwnership.prototype, 'copy');
   await configure('other', { max_qps: 100 });
+  await configure('t-new-*', { max_qps: 100 });
   await put('other');
   for (const path of ['/admin/cluster', '/v1/namespaces?prefix=other', '/admin/dump?ns=other'])
     expect([path, (await test.send('GET', path)).status]).toEqual([path, 200]);

@@ -58,8 +58,11 @@ export function readOwnerships(reader: StateReader): ReadonlyMap<string, Ownersh
   return new Map(scanOwnerships(reader));
 }
 
-export function* scanOwnerships(reader: StateReader): Generator<[ns: string, ownership: Ownership]> {
-  for (const [key, value] of reader.scan(prefixRange(Uint8Array.of(Table.ownerships))))
+export function* scanOwnerships(
+  reader: StateReader,
+  prefix = '',
+): Generator<[ns: string, ownership: Ownership]> {
+  for (const [key, value] of reader.scan(prefixRange(ownershipKey(prefix))))
     yield [decodeUtf8(key, 1), decodeOwnership(value)];
 }
 

@@ -13,7 +13,7 @@ export class PoolGroups {
 
   constructor(private readonly context: Pick<NodeContext, 'directory' | 'routing'>) {}
 
-  /** Reads all documents of namespaces. Throws `region_not_allowed` if only other regions serve the patterns. */
+  /** Reads all patterns. Throws `region_not_allowed` if only other regions serve the patterns. */
   current(patterns: readonly NamespacePattern[]): Leads {
     const { directory, routing } = this.context;
     const used = new Set(

@@ -3,7 +3,6 @@ import { BEING_REMOVED, isRefusedByRemoval, readNamespace } from '#state-machine
 import { META_NAMESPACES } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
-import { isPattern } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs } from '../../group/replica-jobs';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
@@ -34,7 +33,7 @@ export function removalsPart(context: NodeContext, namespaces: NamespaceOperatio
     directoryChanged: ({ changes }) => {
       const batches = changes?.filter(({ ns }) => ns === META_NAMESPACES.namespaces);
       const names = batches?.flatMap(({ events }) => events.map(({ id }) => id));
-      if (names === undefined || names.some(isPattern)) return routes.checkAllAgain();
+      if (names === undefined) return routes.checkAllAgain();
       for (const replica of context.driver.all()) for (const ns of names) routes.noteChange(replica, ns);
     },
     tick: () => jobs.tick(),

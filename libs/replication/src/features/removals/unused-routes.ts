@@ -1,9 +1,10 @@
 import { META_GROUP, type Term } from '#contracts';
-import { hasErasures, readNamespace, readOwnerships } from '#state-machine';
+import { hasErasures, readNamespace, scanOwnerships } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument } from '../../cluster/documents';
 import { earlierGroups } from '../../cluster/earlier-groups';
 import type { NodeContext } from '../../cluster/node-context';
+import { isPattern, prefixOf } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
 import { REMOVALS_LEVEL } from '../../protocol/levels';
 
@@ -17,16 +18,16 @@ const TIMEOUT_MS = 10_000;
  * 2. that leader deletes the document;
  * 3. the leaders of other groups delete their rows.
  *
- * A new leader checks all names once. Afterwards it only checks those that have changed.
+ * A new leader checks all names once. Afterwards it only checks those that have changed, or whose pattern has.
  */
 export class UnusedRoutes {
   private unchecked = new WeakMap<Replica, { readonly term: Term; readonly names: Set<string> }>();
 
   constructor(private readonly context: Pick<NodeContext, 'directory' | 'driver' | 'writer' | 'clock'>) {}
 
-  /** The document of a name or its row in this group has changed. */
-  noteChange(replica: Replica, ns: string): void {
-    if (replica.isLeader) this.unchecked.get(replica)?.names.add(ns);
+  /** The document of a name or a pattern, or its row in this group, has changed. */
+  noteChange(replica: Replica, name: string): void {
+    if (replica.isLeader) this.unchecked.get(replica)?.names.add(name);
   }
 
   checkAllAgain(): void {
@@ -47,12 +48,13 @@ export class UnusedRoutes {
 
   private namesOf(replica: Replica): Set<string> {
     const known = this.unchecked.get(replica);
-    if (known?.term === replica.term) return known.names;
-    const names = new Set([
-      ...this.context.directory.namespaces.keys(),
-      ...readOwnerships(replica.store).keys(),
-    ]);
+    const names = known?.term === replica.term ? known.names : new Set(['*']);
     this.unchecked.set(replica, { term: replica.term, names });
+    for (const pattern of [...names].filter(isPattern)) {
+      names.delete(pattern);
+      for (const { ns } of this.context.directory.documentsUnder(prefixOf(pattern))) names.add(ns);
+      for (const [ns] of scanOwnerships(replica.store, prefixOf(pattern))) if (!isPattern(ns)) names.add(ns);
+    }
     return names;
   }
 
