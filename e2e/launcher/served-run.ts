@@ -4,6 +4,7 @@ import {
   type Run,
   type RunEvent,
   type RunHandler,
+  type RunHandlers,
   type Runs,
   type ServeOptions,
   validOutput,
@@ -12,7 +13,7 @@ import {
 /** Runs a worker in this process during a test, and stops it in an orderly way. */
 export async function whileServing<Result>(
   runs: Runs,
-  handler: RunHandler,
+  handler: RunHandler | RunHandlers,
   options: ServeOptions,
   test: () => Promise<Result>,
 ): Promise<Result> {

@@ -199,7 +199,7 @@ it.each<[string, Limit, Error]>([
     await runs.answer(id, 'ok', 7);
     expect(await runs.wait(id)).toMatchObject({ output: 7, attempts: 1 });
   });
-  expect(onError.mock.calls).toEqual([[error, id]]);
+  expect(onError.mock.calls).toEqual([[error, id, expect.any(String)]]);
 });
 
 it('warns of a suspension for a wait that has lost a race', async () => {

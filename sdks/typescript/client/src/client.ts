@@ -35,7 +35,7 @@ import type {
   ReadOptions,
   WriteOptions,
 } from './request-options.js';
-import { Runs, type RunsOptions } from './runs/runs.js';
+import { type RunPool, Runs, type RunsOptions } from './runs/runs.js';
 import {
   Embedder,
   type NamespaceOptions,
@@ -125,7 +125,10 @@ export class Client {
     return new Client({ ...this.#options, session: true });
   }
 
-  /** Returns the newest commit position that this session has seen. Another program can pass it to `saw`. */
+  /**
+   * Returns the newest commit position that this session has seen. Another program can pass it to `saw`. A session keeps
+   * the positions of the 10,000 namespaces that it has used last; its next read in any other is linearizable.
+   */
   position(ns: string): number | undefined {
     return this.#parts.session?.get(ns);
   }
@@ -135,7 +138,8 @@ export class Client {
     const { session } = this.#parts;
     if (session === undefined)
       throw new ConfigurationError('this client has no session; create one with client.session()');
-    session.saw(ns, position);
+    // The session may have dropped a newer position. Its next read is linearizable, so it reflects both.
+    if (!session.mayHaveDropped(ns)) session.saw(ns, position);
   }
 
   /**
@@ -345,7 +349,13 @@ export class Client {
     return this.namespace<Body>(ns).work(handler, options);
   }
 
-  /** Returns the runs of a namespace. Sends no request. */
+  /** Returns the runs of all namespaces of a pattern, such as `t/eu/*`, to serve or list them. Sends no request. */
+  runs<Input = unknown, Output = unknown>(
+    pattern: `${string}*`,
+    options?: RunsOptions,
+  ): RunPool<Input, Output>;
+  /** Returns the runs of a namespace, or of a pattern if the name ends with `*`. Sends no request. */
+  runs<Input = unknown, Output = unknown>(ns: string, options?: RunsOptions): Runs<Input, Output>;
   runs<Input = unknown, Output = unknown>(ns: string, options?: RunsOptions): Runs<Input, Output> {
     return new Runs(this.namespace(ns), this.#parts, options);
   }

@@ -92,6 +92,7 @@ export {
   type RunAdapter,
   type RunContext,
   type RunHandler,
+  type RunHandlers,
   type RunTask,
 } from './runs/context.js';
 export {
@@ -107,6 +108,7 @@ export {
 export type {
   EventsOptions,
   ListRunsOptions,
+  RunPool,
   Runs,
   RunsOptions,
   SendOptions,

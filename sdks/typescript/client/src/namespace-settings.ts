@@ -26,6 +26,8 @@ export interface NamespaceSettings {
   readonly reads?: 'quorum' | 'lease' | null;
   /** With `protected`, only their routes change runs. */
   readonly runs?: 'open' | 'protected' | null;
+  /** The most runs that are `running` at once, across all workers. Default: no limit. */
+  readonly max_running?: number | null;
   /** The requests per second that each node accepts. */
   readonly max_qps?: number | null;
   /** The maximum size of a request body. */

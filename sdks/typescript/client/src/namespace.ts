@@ -40,6 +40,7 @@ import type {
   ReadOptions,
   WriteOptions,
 } from './request-options.js';
+import type { RequestLimit } from './runs/request-limit.js';
 import type { Embedder, SearchHit, SearchQuery } from './search.js';
 import type { SessionPositions } from './session.js';
 import type { Operation } from './sharing/format.js';
@@ -510,9 +511,14 @@ export class Namespace<Body = unknown> {
   }
 
   /** Holds a lease that began at an unknown moment of a wait. After a long one, it is renewed at once. @internal */
-  claimedLease(record: LeaseRecord, ttlSeconds: number, requestedMs: number): Lease {
+  claimedLease(record: LeaseRecord, ttlSeconds: number, requestedMs: number, limit?: RequestLimit): Lease {
     const sinceMs = Math.max(requestedMs, performance.now() - (ttlSeconds * 1_000) / RENEWALS_PER_TTL);
-    return new Lease(record, this.leaseRequests(), ttlSeconds, sinceMs);
+    const requests = this.leaseRequests();
+    const renew: typeof requests.renew = (lease, ttl, limits) => {
+      const send = (): Promise<LeaseRecord> => requests.renew(lease, ttl, limits);
+      return limit ? limit.run(send, limits.attemptMs) : send();
+    };
+    return new Lease(record, { ...requests, renew }, ttlSeconds, sinceMs);
   }
 
   /**
@@ -703,6 +709,7 @@ export class Namespace<Body = unknown> {
 
   /** Returns the commit position that a stale read must reflect, or `undefined` for a linearizable read. */
   private staleSeq({ consistency: given, minSeq }: ReadOptions): number | undefined {
+    if (this.client.session?.mayHaveDropped(this.name)) return undefined;
     const seen = this.client.session?.get(this.name);
     const kind = given ?? (seen === undefined && minSeq === undefined ? 'linearizable' : 'stale');
     return kind === 'linearizable' ? undefined : Math.max(minSeq ?? 0, seen ?? 0);

@@ -23,10 +23,12 @@ import { Waits } from './waits.js';
 /** The return value or the error of a handler. */
 export type Outcome = { readonly output: unknown } | { readonly error: unknown };
 
-/** The things that the attempts of a worker share. */
+/** The things that the attempts of a worker share. Each namespace has its own outbox. */
 export interface WorkerParts extends DriverSettings {
   readonly outbox: Outbox;
   readonly slots: Slots;
+  /** Set in a pool. */
+  readonly pattern: string | undefined;
   /** Starts the watch of outcomes. A worker whose handlers never wait needs none. */
   readonly listen: () => void;
   /** Resolves when a stopping worker has no claim left that could take a run back. */
@@ -98,6 +100,7 @@ export class Attempt {
     const { run } = claimed;
     return {
       id: run.id,
+      firstId: claimed.first_id ?? run.id,
       key: claimed.key,
       thread: run.thread,
       input: run.input,
@@ -109,7 +112,8 @@ export class Attempt {
       get signal(): AbortSignal {
         return driver.signal;
       },
-      namespace: this.worker.outbox.routes.ns.name,
+      namespace: claimed.namespace,
+      pattern: this.worker.pattern,
       answers: waits.answers,
       get isStopped(): boolean {
         return driver.reason === 'stopped';

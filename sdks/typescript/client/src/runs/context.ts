@@ -57,6 +57,8 @@ export interface ChildOptions {
 export interface RunContext<Input = unknown> {
   /** The id of the run. */
   readonly id: string;
+  /** The id of the first run among those that `retry` has continued; otherwise `id`. A worker always sets it. */
+  readonly firstId?: string;
   /** A random name of the run. Unlike its id, it is never used again. */
   readonly key: string;
   /** Its thread. */
@@ -75,8 +77,10 @@ export interface RunContext<Input = unknown> {
   readonly isReplaying: boolean;
   /** The answers so far, by the ids of their questions. */
   readonly answers: ReadonlyMap<string, unknown>;
-  /** The namespace of the runs. */
+  /** The namespace of the run. In a pool, it identifies the tenant. */
   readonly namespace: string;
+  /** The pattern that the worker serves; `undefined` in the worker of a single namespace. */
+  readonly pattern?: string | undefined;
   /**
    * The lease of the thread. Pass it to other writes in the namespace, to fence them. Its token is the commit position of
    * the claim, so a read with it as `minSeq` includes the writes of all earlier attempts.
@@ -146,6 +150,10 @@ export interface RunContext<Input = unknown> {
 
 /** Processes one attempt of a run. Its JSON result becomes the run's `output`. If it throws, the run is retried. */
 export type RunHandler<Input = unknown, Output = unknown> = (run: RunContext<Input>) => Promise<Output>;
+
+/** The handler of each agent, up to 64. In a `Map`, the key `null` stands for the runs without an agent. */
+export type RunHandlers<Input = unknown, Output = unknown> =
+  Readonly<Record<string, RunHandler<Input, Output>>> | ReadonlyMap<string | null, RunHandler<Input, Output>>;
 
 interface Storage<Value> {
   run<Result>(value: Value, work: () => Result): Result;

@@ -1,4 +1,4 @@
-// Sends the events, results and ends of all runs of a worker in shared requests.
+// Sends the events, results and ends of a worker's runs in one namespace in shared requests.
 import { ApiError, apiError } from '../errors.js';
 import { isTransient } from '../transport/sender.js';
 import { wellFormedJson } from '../unicode.js';
@@ -67,6 +67,8 @@ export class Reports {
   isUrgent = false;
   /** The number of the next items that are sent one by one, to find the one that the server has refused. */
   suspects = 0;
+  /** Whether `max_running` has kept the run idle at its last `stay`. */
+  isHeldBack = false;
   private readonly waiting: Item[] = [];
   private waitingCharacters = 0;
   private sent: readonly Item[] = [];
@@ -173,7 +175,8 @@ export class Reports {
     return `{${[head, ...lists, ...values].filter(Boolean).join(',')}}`;
   }
 
-  accepted({ stopping }: Reported): void {
+  accepted({ stopping, held_back: isHeldBack = false }: Reported): void {
+    if (this.sent.some(({ field }) => field === 'stay')) this.isHeldBack = isHeldBack;
     this.seq += 1;
     for (const { resolve } of this.settled()) resolve();
     if (stopping) this.interrupt('stopped');

@@ -1,8 +1,8 @@
 // The requests of runs; see docs/reference/runs.md.
-import { type Problem, UnknownRouteError } from '../errors.js';
+import { apiError, type Problem, UnknownRouteError } from '../errors.js';
 import { randomId } from '../ids.js';
 import type { Lease, LeaseRecord } from '../lease/lease.js';
-import { type ClientParts, type Namespace, objectOf, pageOf, positionOf } from '../namespace.js';
+import { type ClientParts, Namespace, objectOf, pageOf, positionOf } from '../namespace.js';
 import type { Page } from '../pages.js';
 import { activeTraceparent } from '../sharing/trace.js';
 import { isTransient, type JsonAnswer } from '../transport/sender.js';
@@ -12,7 +12,8 @@ import { wellFormedJson } from '../unicode.js';
 import { CONNECTION_DEFAULTS, EventConnection } from '../watch/connection.js';
 import { CLAIM_WAIT_MS } from '../work.js';
 import type { Note } from './replay/messages.js';
-import { checkedName, type Run, type RunEvent, type RunQuestion, type RunWait } from './run.js';
+import type { PoolLimits } from './request-limit.js';
+import { checkedName, isPattern, type Run, type RunEvent, type RunQuestion, type RunWait } from './run.js';
 
 /** A run as the server sends it. */
 export interface RunJson extends Omit<Run, 'retryOf' | 'waitsFor' | 'createdAt' | 'updatedAt'> {
@@ -104,6 +105,9 @@ export interface StoredQuestion extends RunQuestion {
 
 export interface ClaimedRun extends JournalPage {
   readonly run: RunJson;
+  readonly namespace: string;
+  /** Absent on servers of 0.3. */
+  readonly first_id?: string | null;
   readonly key: string;
   readonly once_key: string;
   readonly restart: boolean;
@@ -124,21 +128,39 @@ export interface RunClaim {
   readonly ttlSeconds: number;
   readonly maxAttempts: number | undefined;
   readonly retryDelayMs: number | undefined;
-  readonly agent: string | undefined;
+  /** `null` stands for the runs without an agent. */
+  readonly agents: readonly (string | null)[];
   readonly timeoutSeconds: number | undefined;
 }
 
-/** The result of one report: the status 200, or an error. */
-export type Reported = Problem & { readonly stopping?: boolean };
+/** An object that a worker of a pool may have to read. */
+export interface ChangedObject {
+  readonly namespace: string;
+  readonly id: string;
+}
 
-type Sending = Partial<Pick<OutgoingRequest, 'headers' | 'waitMs' | 'onTimeout'>> & {
+/** See docs/reference/pools.md. */
+export interface News {
+  readonly cursor: string;
+  readonly objects: readonly ChangedObject[];
+  readonly missed: boolean;
+  readonly elsewhere: readonly string[];
+}
+
+/** The result of one report: the status 200, or an error. */
+export type Reported = Problem & { readonly stopping?: boolean; readonly held_back?: boolean };
+
+type Sending = Partial<Pick<OutgoingRequest, 'headers' | 'waitMs' | 'onTimeout' | 'onRetry'>> & {
   readonly signal?: AbortSignal | undefined;
 };
 
 const WAIT_SECONDS = CLAIM_WAIT_MS / 1_000;
+/** A request for news names the namespaces at its start, so a later one is checked for a move after this time. */
+const NEWS_WAIT_SECONDS = 5;
 const MAX_RECONNECT_MS = 10_000;
 
-export function runOf<Input, Output>(json: RunJson): Run<Input, Output> {
+/** Servers of 0.3 omit the namespace, which is then that of the request. */
+export function runOf<Input, Output>(json: RunJson, requested: string): Run<Input, Output> {
   const {
     id,
     thread,
@@ -153,6 +175,9 @@ export function runOf<Input, Output>(json: RunJson): Run<Input, Output> {
     agent,
     parent,
     metadata,
+    namespace = requested,
+    continues = null,
+    successor = null,
   } = json;
   const renamed = {
     retryOf: json.retry_of,
@@ -170,7 +195,13 @@ export function runOf<Input, Output>(json: RunJson): Run<Input, Output> {
     attempts,
     questions,
     answers,
-    ...{ worker, agent, parent, metadata },
+    worker,
+    agent,
+    parent,
+    metadata,
+    namespace,
+    continues,
+    successor,
     ...renamed,
   } as Run<Input, Output>;
 }
@@ -184,9 +215,25 @@ export class RunRoutes {
   constructor(
     private readonly client: ClientParts,
     readonly ns: Namespace,
+    private readonly limits?: PoolLimits,
   ) {
     // Paths below `/v1/stream/` belong to streams.
     this.root = `/v1/${ns.name === 'stream' ? '%73tream' : encodeURIComponent(ns.name)}/runs`;
+  }
+
+  get isPool(): boolean {
+    return isPattern(this.ns.name);
+  }
+
+  limitedBy(limits: PoolLimits): RunRoutes {
+    return new RunRoutes(this.client, this.ns, limits);
+  }
+
+  /** Returns the routes of a claimed run's namespace. */
+  within(namespace: string): RunRoutes {
+    return this.isPool
+      ? new RunRoutes(this.client, new Namespace(this.client, namespace), this.limits)
+      : this;
   }
 
   send(body: object): Promise<RunJson> {
@@ -208,6 +255,10 @@ export class RunRoutes {
 
   stop(id: string): Promise<RunJson> {
     return this.object('POST', `${pathOf(id)}/stop`, {});
+  }
+
+  retry(id: string): Promise<RunJson> {
+    return this.object('POST', `${pathOf(id)}/retry`, {});
   }
 
   async terminate(thread: string, signal: AbortSignal | undefined): Promise<void> {
@@ -237,7 +288,7 @@ export class RunRoutes {
       try {
         await connection
           .open({ method: 'GET', path: `${this.root}${pathOf(id)}/events?after=${last}`, headers: {} })
-          .catch(explainOldServer);
+          .catch((error: unknown) => explainOldServer(error, 'runs'));
         if (connection.isEmpty) return;
         [failures, hasOpened] = [0, true];
         for (let frames = await connection.read(); frames; frames = await connection.read()) {
@@ -260,8 +311,8 @@ export class RunRoutes {
   }
 
   async claim(
-    { owner, listener, limit, ttlSeconds, maxAttempts, retryDelayMs, agent, timeoutSeconds }: RunClaim,
-    signal: AbortSignal,
+    { owner, listener, limit, ttlSeconds, maxAttempts, retryDelayMs, agents, timeoutSeconds }: RunClaim,
+    options: Pick<Sending, 'signal' | 'onRetry'>,
   ): Promise<readonly ClaimedRun[]> {
     const retries = { max_attempts: maxAttempts, retry_delay_ms: retryDelayMs && Math.ceil(retryDelayMs) };
     const body = wellFormedJson({
@@ -269,37 +320,55 @@ export class RunRoutes {
       limit,
       ttl: ttlSeconds,
       wait_seconds: WAIT_SECONDS,
-      agent,
+      // Servers of 0.3 refuse the field `agents`.
+      ...(agents.length === 1 ? { agent: agents[0] ?? undefined } : { agents }),
       timeout_seconds: timeoutSeconds,
       ...retries,
     });
     const requestedMs = performance.now();
     let isInDoubt = false;
     const answer = await this.request('POST', '/claim', body, {
-      headers: { ...once().headers, 'run-listener': listener },
+      // A pool's claim has no idempotency record, so a retry never returns the runs of an abandoned attempt.
+      headers: { ...(!this.isPool && once().headers), 'run-listener': listener },
       waitMs: CLAIM_WAIT_MS,
-      signal,
-      onTimeout: () => (isInDoubt = true),
+      onTimeout: () => (isInDoubt = !this.isPool),
+      ...options,
     });
+    const warning = answer.headers.get('run-warning');
+    if (warning !== null) options.onRetry?.(apiError({ status: 503, code: 'not_ready', detail: warning }));
     const claimed =
       answer.json === undefined
         ? []
         : pageOf<Omit<ClaimedRun, 'lease'> & { readonly lease: LeaseRecord }>(answer).items;
-    return claimed.map((one) => ({
-      ...one,
-      isInDoubt,
-      lease: this.ns.claimedLease(one.lease, ttlSeconds, requestedMs),
-    }));
+    return claimed.map((one) => {
+      const { ns } = this.within(one.run.namespace ?? this.ns.name);
+      const lease = ns.claimedLease(one.lease, ttlSeconds, requestedMs, this.limits?.renewals);
+      return { ...one, namespace: ns.name, isInDoubt, lease };
+    });
+  }
+
+  news(
+    request: {
+      readonly listener: string;
+      readonly cursor: string | undefined;
+      readonly namespaces: readonly string[];
+    },
+    options: Pick<Sending, 'signal' | 'onRetry'>,
+  ): Promise<News> {
+    const body = { wait_seconds: NEWS_WAIT_SECONDS, ...request };
+    return this.object('POST', '/news', body, { waitMs: NEWS_WAIT_SECONDS * 1_000, ...options });
   }
 
   journal(id: string, cursor: string): Promise<JournalPage> {
-    return this.object('GET', `${pathOf(id)}/journal?cursor=${encodeURIComponent(cursor)}`);
+    return this.limited(() =>
+      this.object('GET', `${pathOf(id)}/journal?cursor=${encodeURIComponent(cursor)}`),
+    );
   }
 
   /** `reports` are JSON texts. */
   async report(reports: readonly string[]): Promise<readonly Reported[]> {
-    return pageOf<Reported>(await this.request('POST', '/reports', `{"reports":[${reports.join(',')}]}`))
-      .items;
+    const body = `{"reports":[${reports.join(',')}]}`;
+    return pageOf<Reported>(await this.limited(() => this.request('POST', '/reports', body))).items;
   }
 
   parse(json: string): unknown {
@@ -310,6 +379,10 @@ export class RunRoutes {
   async pause(error: unknown, failures: number, signal: AbortSignal): Promise<void> {
     if (error !== undefined && (signal.aborted || !isTransient(error))) throw error as Error;
     await wait(backoffMs(failures, { ...this.client.retry, maxDelayMs: MAX_RECONNECT_MS }), signal);
+  }
+
+  private limited<Result>(request: () => Promise<Result>): Promise<Result> {
+    return this.limits ? this.limits.progress.run(request) : request();
   }
 
   private async object<Result>(
@@ -331,16 +404,22 @@ export class RunRoutes {
     const all = { ...headers, ...(body !== undefined && { 'content-type': 'application/json' }) };
     const response = await sender
       .send({ method, path: this.root + path, headers: all, body, ...options }, { signal })
-      .catch(explainOldServer);
+      .catch((error: unknown) =>
+        explainOldServer(error, this.isPool ? 'pools' : path.endsWith('/retry') ? 'retry' : 'runs'),
+      );
     const position = session && positionOf(response);
     if (position !== undefined) session?.saw(this.ns.name, position);
     return response;
   }
 }
 
-function explainOldServer(error: unknown): never {
+const MISSING_FEATURES = {
+  runs: 'this server has no routes for runs; upgrade the server before the SDK, or use the SDK of version 0.2',
+  pools: 'this server has no pools; upgrade it, or name a namespace instead of a pattern',
+  retry: "this server can't continue failed runs; upgrade it, or send a run with retryOf",
+};
+
+function explainOldServer(error: unknown, feature: keyof typeof MISSING_FEATURES): never {
   if (!(error instanceof UnknownRouteError) || error.code !== 'unknown_route') throw error;
-  const detail =
-    'this server has no routes for runs; upgrade the server before the SDK, or use the SDK of version 0.2';
-  throw new UnknownRouteError({ ...error.problem, detail });
+  throw new UnknownRouteError({ ...error.problem, detail: MISSING_FEATURES[feature] });
 }

@@ -33,6 +33,8 @@ export interface RunWait {
 export interface Run<Input = unknown, Output = unknown> {
   /** Unique within its namespace. */
   readonly id: string;
+  /** Its namespace. Every run that the client returns has it. */
+  readonly namespace?: string;
   /** The thread, whose runs follow each other. */
   readonly thread: string;
   /** The JSON value that was sent. */
@@ -53,6 +55,10 @@ export interface Run<Input = unknown, Output = unknown> {
   readonly worker: string | null;
   /** The id of the run whose idempotency keys this one has. */
   readonly retryOf: string | null;
+  /** The id of the failed run that this one continues, after a `retry`; otherwise `null`. */
+  readonly continues?: string | null;
+  /** The id of the run that continues this failed one; otherwise `null`. */
+  readonly successor?: string | null;
   /** The agent whose workers serve it. */
   readonly agent: string | null;
   /** The id of the run that has called it. */
@@ -113,6 +119,9 @@ const NAME_BYTES = 256;
 export const REPEATED_NAME_BYTES = 240;
 /** Longer timers fire at once. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
+
+/** Whether a name stands for all namespaces that begin with the text before its `*`. */
+export const isPattern = (name: string): boolean => String(name).endsWith('*');
 
 export function checkedName(kind: string, name: unknown): string {
   const isText = typeof name === 'string' && /^[^\p{Cc}\p{Surrogate}]+$/u.test(name);

@@ -3,8 +3,8 @@ import { randomId } from '../ids.js';
 import type { ClientParts, Namespace } from '../namespace.js';
 import { Pages } from '../pages.js';
 import type { CallOptions } from '../request-options.js';
-import type { ChildOptions, RunHandler } from './context.js';
-import { runOf, RunRoutes } from './routes.js';
+import type { ChildOptions, RunHandler, RunHandlers } from './context.js';
+import { type RunJson, runOf, RunRoutes } from './routes.js';
 import {
   checkedDelay,
   checkedName,
@@ -49,6 +49,10 @@ export interface ListRunsOptions {
   readonly agent?: string | undefined;
   /** The id of the run that has called them. */
   readonly parent?: string | undefined;
+  /** Their last change is at this time or later: a `Date` or an RFC 3339 string. */
+  readonly since?: Date | string | undefined;
+  /** Their last change is before this time. */
+  readonly until?: Date | string | undefined;
   /** Selects this many runs: those that changed last. Default: all. */
   readonly limit?: number | undefined;
 }
@@ -71,9 +75,24 @@ export interface EventsOptions {
 
 const PAGE_RUNS = 1_000;
 
+function timeOf(option: string, time: Date | string): string {
+  if (typeof time === 'string') return time;
+  if (typeof time.toISOString === 'function' && !Number.isNaN(time.getTime())) return time.toISOString();
+  throw new ConfigurationError(`${option} is ${String(time)}; use a Date or an RFC 3339 string`);
+}
+
+const bySending = (a: RunJson, b: RunJson): number => a.created_seq - b.created_seq;
+
+/** Commit positions of different namespaces can't be compared, so they only order the runs of one millisecond. */
+const byCreation = (a: RunJson, b: RunJson): number =>
+  Date.parse(a.created_at) - Date.parse(b.created_at) || bySending(a, b);
+
 /**
  * The runs of a namespace: turns of an agent that finish, whatever happens to their workers. Created by
  * `client.runs(ns)`. A call with an unknown id throws `NotFoundError`.
+ *
+ * With a pattern such as `t/eu/*`, `serve` and `list` cover all matching namespaces, and the other methods throw
+ * `ConfigurationError`.
  */
 export class Runs<Input = unknown, Output = unknown> {
   private readonly routes: RunRoutes;
@@ -105,6 +124,7 @@ export class Runs<Input = unknown, Output = unknown> {
       timeoutSeconds,
     }: SendOptions = {},
   ): Promise<Run<Input, Output>> {
+    const { single } = this;
     if (!['queue', 'reject', 'interrupt'].includes(ifBusy))
       throw new ConfigurationError(
         `ifBusy is ${JSON.stringify(ifBusy)}; use 'queue', 'reject' or 'interrupt'`,
@@ -121,18 +141,23 @@ export class Runs<Input = unknown, Output = unknown> {
       delay_seconds: checkedDelay('delaySeconds', delaySeconds),
       timeout_seconds: checkedSeconds('timeoutSeconds', timeoutSeconds, 0.001),
     };
-    return runOf(
-      await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () => this.routes.send(body)),
+    return this.runOf(
+      await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () => single.send(body)),
     );
   }
 
   /** Returns a run. */
   async get(id: string): Promise<Run<Input, Output>> {
-    return runOf(await this.routes.get(id));
+    return this.runOf(await this.single.get(id));
   }
 
-  /** Returns the matching runs in the order of sending. */
-  async list({ thread, status, agent, parent, limit }: ListRunsOptions = {}): Promise<Run<Input, Output>[]> {
+  /** Returns the matching runs in the order of sending. With a pattern, `thread` and `parent` are refused. */
+  async list({ thread, status, agent, parent, since, until, limit }: ListRunsOptions = {}): Promise<
+    Run<Input, Output>[]
+  > {
+    const { isPool } = this.routes;
+    if (isPool && (thread !== undefined || parent !== undefined))
+      throw this.patternError('a thread or a parent');
     if (status !== undefined && !STATUSES.includes(status))
       throw new ConfigurationError(
         `unknown status ${JSON.stringify(status)}; use one of ${STATUSES.join(', ')}`,
@@ -142,18 +167,22 @@ export class Runs<Input = unknown, Output = unknown> {
       ...(agent !== undefined && { agent: checkedName('agent', agent) }),
       ...(parent !== undefined && { parent: checkedName('id of a run', parent) }),
       ...(status && { status }),
+      ...(since !== undefined && { since: timeOf('since', since) }),
+      ...(until !== undefined && { until: timeOf('until', until) }),
       ...(limit !== undefined && { order: '-commit_seq' }),
     };
     const pages = new Pages(
       (size, cursor) => this.routes.list({ ...search, limit: `${size}`, ...(cursor && { cursor }) }),
       { pageSize: PAGE_RUNS, limit: limit ?? Infinity },
     );
-    return (await pages.all()).sort((a, b) => a.created_seq - b.created_seq).map((one) => runOf(one));
+    // A run that changes between two pages can be in both.
+    const found = new Map((await pages.all()).map((run) => [`${run.namespace}\n${run.id}`, run]));
+    return [...found.values()].sort(isPool ? byCreation : bySending).map((run) => this.runOf(run));
   }
 
   /** Returns a run when it is waiting or finished. */
   async wait(id: string, { timeoutSeconds, signal }: WaitOptions = {}): Promise<Run<Input, Output>> {
-    const run = await this.routes.get(id);
+    const run = await this.single.get(id);
     const timeout = new AbortController();
     const onTimeout = (): void => {
       const name = JSON.stringify(id);
@@ -168,7 +197,7 @@ export class Runs<Input = unknown, Output = unknown> {
         ? undefined
         : setTimeout(onTimeout, Math.min(timeoutSeconds * 1_000, MAX_TIMER_MS));
     try {
-      return runOf(
+      return this.runOf(
         await this.routes.paused(run, AbortSignal.any(signal ? [signal, timeout.signal] : [timeout.signal])),
       );
     } finally {
@@ -183,17 +212,25 @@ export class Runs<Input = unknown, Output = unknown> {
   ): AsyncGenerator<RunEvent, void, undefined> {
     if (!Number.isInteger(after) || after < 0)
       throw new ConfigurationError(`after is ${JSON.stringify(after)}; use the offset of an event`);
-    yield* this.routes.events(id, after, signal ?? new AbortController().signal);
+    yield* this.single.events(id, after, signal ?? new AbortController().signal);
   }
 
   /** Answers an open question. A second answer throws `AlreadyAnsweredError`. */
   async answer(id: string, questionId: string, value: unknown): Promise<Run<Input, Output>> {
-    return runOf(await this.routes.answer(id, questionId, value));
+    return this.runOf(await this.single.answer(id, questionId, value));
   }
 
   /** Stops an unfinished run. A running one keeps that status until its worker has ended the handler. */
   async stop(id: string): Promise<Run<Input, Output>> {
-    return runOf(await this.routes.stop(id));
+    return this.runOf(await this.single.stop(id));
+  }
+
+  /**
+   * Returns the run that continues a failed one after its stored results, and sends it if there is none yet. Throws
+   * `ConflictError` if the run has another status, or if continuing could repeat an effect.
+   */
+  async retry(id: string): Promise<Run<Input, Output>> {
+    return this.runOf(await this.single.retry(id));
   }
 
   /**
@@ -201,11 +238,39 @@ export class Runs<Input = unknown, Output = unknown> {
    * work. Call it before you delete or erase the thread.
    */
   async terminate(thread: string, options?: Pick<CallOptions, 'signal'>): Promise<void> {
-    await this.routes.terminate(checkedName('thread', thread), options?.signal);
+    await this.single.terminate(checkedName('thread', thread), options?.signal);
   }
 
-  /** Runs a worker, which calls the handler for each attempt of a run, until `signal` is aborted. */
-  async serve(handler: RunHandler<Input, Output>, options: ServeOptions = {}): Promise<void> {
-    await new Worker(this.routes, handler as RunHandler, options).serve();
+  /**
+   * Runs a worker, which calls the handler for each attempt of a run, until `signal` is aborted. Given a handler for each
+   * agent, such as `{ chat, research }`, it serves them all with one `concurrency`. With a pattern, namespaces take turns.
+   */
+  async serve(
+    handler: RunHandler<Input, Output> | RunHandlers<Input, Output>,
+    options: ServeOptions = {},
+  ): Promise<void> {
+    await new Worker(this.routes, handler, options).serve();
   }
+
+  /** The routes for a call that needs one namespace. */
+  private get single(): RunRoutes {
+    if (this.routes.isPool) throw this.patternError('this call');
+    return this.routes;
+  }
+
+  private patternError(subject: string): ConfigurationError {
+    return new ConfigurationError(
+      `${subject} needs one namespace, but ${JSON.stringify(this.ns.name)} is a pattern; use client.runs(run.namespace)`,
+    );
+  }
+
+  private runOf(json: RunJson): Run<Input, Output> {
+    return runOf(json, this.ns.name);
+  }
+}
+
+/** The runs of all namespaces of a pattern. Created by `client.runs('t/eu/*')`. Only `serve` and `list` work. */
+export interface RunPool<Input = unknown, Output = unknown> extends Runs<Input, Output> {
+  /** Returns the matching runs in the order of their creation. Pass a run's `namespace` to `client.runs` to act on it. */
+  list(options?: ListRunsOptions): Promise<(Run<Input, Output> & Required<Pick<Run, 'namespace'>>)[]>;
 }

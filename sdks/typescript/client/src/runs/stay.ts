@@ -1,4 +1,5 @@
 // Reports the open waits of a handler to the server, and exchanges its slot while it is idle.
+import { wait } from '../transport/waiting.js';
 import type { AttemptEnd } from './outbox.js';
 import type { AttemptParts } from './parts.js';
 import type { Slots } from './slots.js';
@@ -6,6 +7,8 @@ import type { Waits } from './waits.js';
 
 /** The first delay of the replay of a handler that had to make room. The server raises it with each repetition. */
 const EVICTION_DELAY_MS = 5_000;
+/** The time between two requests of a handler to continue, while its namespace is at `max_running`. */
+const HELD_BACK_DELAY_MS = 250;
 
 export class Stay {
   isResting = false;
@@ -31,21 +34,26 @@ export class Stay {
   }
 
   async rest(): Promise<void> {
-    const { claimed, driver } = this.parts;
     this.isResting = true;
     await this.report(true);
     // The slot is free only now, so that no more runs are `running` than there are slots.
-    if (this.isResting && !driver.isClosed)
-      this.slots.rest(claimed, () => driver.send({ type: 'leave', delayMs: EVICTION_DELAY_MS }));
+    if (this.isResting) this.releaseSlot();
   }
 
+  /** Delivers no outcome and starts no effect before the server counts the run as running. The replay machine limits the wait. */
   async wake(): Promise<void> {
-    const { claimed, driver } = this.parts;
+    const { claimed, driver, reports } = this.parts;
+    // A function, because the compiler assumes that the property doesn't change.
+    const isClosed = (): boolean => driver.isClosed;
     this.isResting = false;
-    await this.slots.take(claimed);
-    if (driver.isClosed) return;
-    await this.report(false);
-    driver.send({ type: 'awake' });
+    while (!isClosed()) {
+      await this.slots.take(claimed);
+      if (isClosed()) return;
+      await this.report(false);
+      if (!reports.isHeldBack) return driver.send({ type: 'awake' });
+      this.releaseSlot();
+      await wait(HELD_BACK_DELAY_MS);
+    }
   }
 
   /** Returns the end of a suspended attempt. It closes the questions that the handler has not asked again. */
@@ -63,6 +71,12 @@ export class Stay {
       children: waits.namesOf('child'),
       ...(eachAnswer && claimed.listener !== undefined && { each_answer: true }),
     };
+  }
+
+  private releaseSlot(): void {
+    const { claimed, driver } = this.parts;
+    if (!driver.isClosed)
+      this.slots.rest(claimed, () => driver.send({ type: 'leave', delayMs: EVICTION_DELAY_MS }));
   }
 
   private async report(idle: boolean): Promise<void> {

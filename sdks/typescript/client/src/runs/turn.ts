@@ -10,7 +10,7 @@ import type { ClaimedRun, Outcomes } from './routes.js';
 
 /** Options of `serve`. */
 export interface ServeOptions {
-  /** Serves the runs of this agent. Default: those without an agent. */
+  /** With a single handler, serves the runs of this agent. Default: those without an agent. */
   readonly agent?: string | undefined;
   /** The number of runs that are processed at the same time. One that only waits doesn't count. Default 1. */
   readonly concurrency?: number;
@@ -35,8 +35,11 @@ export interface ServeOptions {
   readonly owner?: string;
   /** Stops the worker. After their running effects and steps, it aborts its handlers, and other workers continue. */
   readonly signal?: AbortSignal;
-  /** Receives the errors of handlers and requests, with the ids of their runs. Default: logs those of runs. */
-  readonly onError?: (error: unknown, runId?: string) => void;
+  /**
+   * Receives the errors of handlers and requests, with the id of their run and its namespace. An error of the whole worker
+   * has its namespace or pattern. Default: logs warnings, and repeats one of the whole worker at most every 30 seconds.
+   */
+  readonly onError?: (error: unknown, runId?: string, namespace?: string) => void;
 }
 
 /** The time that the handler of a stopped run has to save its work. After that, the fence refuses its writes. */
@@ -155,13 +158,15 @@ export class Turn {
   }
 
   private report(problem: string, error: unknown): void {
-    if (this.options.onError) this.options.onError(error, this.claimed.run.id);
+    if (this.options.onError) this.options.onError(error, this.claimed.run.id, this.claimed.namespace);
     else this.warn(`${problem}:`, error);
   }
 
   private warn(text: string, ...details: readonly unknown[]): void {
+    const { run, namespace } = this.claimed;
+    const subject = `run ${JSON.stringify(run.id)} in ${JSON.stringify(namespace)}`;
     // eslint-disable-next-line no-console -- The only output that every runtime has.
-    console.warn('%s', `agentstate: run ${JSON.stringify(this.claimed.run.id)}: ${text}`, ...details);
+    console.warn('%s', `agentstate: ${subject}: ${text}`, ...details);
   }
 }
 

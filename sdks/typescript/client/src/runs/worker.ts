@@ -1,20 +1,23 @@
-// A worker of runs: one waiting claim for its free slots, and watches for stops and for the outcomes of waits.
+// A worker of runs: one waiting claim for its free slots, in one namespace or in all namespaces of a pattern.
 import { ConfigurationError } from '../errors.js';
 import { randomId } from '../ids.js';
 import { environment } from '../options.js';
-import { isTransient } from '../transport/sender.js';
-import { backoffMs, wait } from '../transport/waiting.js';
-import { OUTAGE_DELAYS, withClaimGrace } from '../work.js';
+import { withClaimGrace } from '../work.js';
 import type { WorkerParts } from './attempt.js';
+import type { ChangeSource } from './changes.js';
 import type { RunHandler } from './context.js';
-import { Outbox } from './outbox.js';
-import { OutcomeWatch } from './outcome-watch.js';
-import type { RunRoutes } from './routes.js';
+import { NamespaceWatches } from './namespace-watches.js';
+import { PoolNews } from './pool-news.js';
+import { PoolLimits } from './request-limit.js';
+import type { ClaimedRun, RunRoutes } from './routes.js';
 import { checkedName, checkedSeconds } from './run.js';
 import { Slots } from './slots.js';
+import { drain, Tenants } from './tenants.js';
 import { type ServeOptions, Turn } from './turn.js';
+import { WorkerErrors } from './worker-errors.js';
 
 const CLAIM_LIMIT = 100;
+const MAX_AGENTS = 64;
 const DRAIN_SECONDS = 20;
 const SUSPEND_AFTER_SECONDS = 60;
 const MAX_STAYING = 250;
@@ -29,24 +32,52 @@ function suspendAfterSecondsOf({ suspendAfterSeconds }: ServeOptions): number {
   );
 }
 
+/** Returns the handler of each agent. `null` stands for the runs without one. */
+function handlersOf(given: unknown, { agent }: ServeOptions): ReadonlyMap<string | null, RunHandler> {
+  const isSingle = typeof given !== 'object' || given === null || Array.isArray(given);
+  if (isSingle && typeof given !== 'function')
+    throw new ConfigurationError(
+      'the handler is not a function; pass one, or an object with one for each agent',
+    );
+  if (!isSingle && agent !== undefined)
+    throw new ConfigurationError('the handlers already name their agents; remove the option agent');
+  const handlers = new Map<string | null, unknown>(
+    isSingle
+      ? [[agent === undefined ? null : checkedName('agent', agent), given]]
+      : given instanceof Map
+        ? given
+        : Object.entries(given),
+  );
+  if (handlers.size < 1 || handlers.size > MAX_AGENTS)
+    throw new ConfigurationError(`there are ${handlers.size} handlers; pass 1 to ${MAX_AGENTS}`);
+  for (const [name, handler] of handlers) {
+    if (name !== null) checkedName('agent', name);
+    if (typeof handler !== 'function')
+      throw new ConfigurationError(
+        `the handler of agent ${JSON.stringify(name)} is not a function; pass one`,
+      );
+  }
+  return handlers as ReadonlyMap<string | null, RunHandler>;
+}
+
 export class Worker {
-  private readonly turns = new Map<Turn, Promise<void>>();
   private readonly ending = new AbortController();
   /** Aborted when the running effects of a stopped worker have finished. */
   private readonly drained = new AbortController();
+  private readonly listener = randomId();
   private readonly owner: string;
-  private readonly parts: WorkerParts;
-  private readonly outcomes: OutcomeWatch;
+  private readonly routes: RunRoutes;
+  private readonly handlers: ReadonlyMap<string | null, RunHandler>;
+  private readonly parts: Omit<WorkerParts, 'outbox'>;
+  private readonly tenants: Tenants;
+  private readonly errors: WorkerErrors;
+  private readonly changes: ChangeSource;
   private claiming: Promise<void> | undefined;
-  private listening: Promise<void> | undefined;
-  /** The news during a claim, with the keys of their runs. They can overtake its response. */
-  private newsDuringClaim: { readonly key: string; readonly apply: (turn: Turn) => void }[] | undefined;
-  private isWatching = false;
   private onRoom = (): void => undefined;
 
   constructor(
-    private readonly routes: RunRoutes,
-    private readonly handler: RunHandler,
+    routes: RunRoutes,
+    handlers: unknown,
     private readonly options: ServeOptions,
   ) {
     for (const name of ['concurrency', 'maxAttempts', 'maxStaying'] as const) {
@@ -54,21 +85,25 @@ export class Worker {
       if (!Number.isInteger(value) || value < 1)
         throw new ConfigurationError(`${name} is ${value}; use a whole number of 1 or more`);
     }
-    if (typeof handler !== 'function')
-      throw new ConfigurationError('the handler is not a function; pass one');
-    if (options.agent !== undefined) checkedName('agent', options.agent);
+    this.handlers = handlersOf(handlers, options);
     checkedSeconds('timeoutSeconds', options.timeoutSeconds, 0.001);
     this.owner = options.owner ?? `worker-${randomId().slice(0, 8)}`;
-    this.outcomes = new OutcomeWatch(routes.ns, (key, outcomes) =>
-      this.notify(key, (turn) => turn.receive(outcomes)),
-    );
+    const limits = routes.isPool ? new PoolLimits() : undefined;
+    this.routes = limits ? routes.limitedBy(limits) : routes;
+    this.tenants = new Tenants(this.routes, this.drained.signal);
+    this.errors = new WorkerErrors(routes.ns.name, options.onError);
+    const { listener, tenants, errors } = this;
+    const shared = { listener, tenants, errors, drained: this.drained.signal };
+    this.changes = limits
+      ? new PoolNews(routes, shared, limits)
+      : new NamespaceWatches(routes.ns, shared, () => this.onRoom());
     this.parts = {
-      outbox: new Outbox(routes, this.drained.signal),
       slots: new Slots(options.concurrency ?? 1, options.maxStaying ?? MAX_STAYING, () => this.onRoom()),
+      pattern: routes.isPool ? routes.ns.name : undefined,
       drainMs: (checkedSeconds('drainSeconds', options.drainSeconds) ?? DRAIN_SECONDS) * 1_000,
       suspendAfterMs: suspendAfterSecondsOf(options) * 1_000,
       claimsEnded: () => (this.ending.signal.aborted ? this.claiming?.catch(() => undefined) : undefined),
-      listen: () => void (this.listening ??= this.listen()),
+      listen: () => this.changes.listen(),
     };
   }
 
@@ -78,95 +113,48 @@ export class Worker {
       if (this.ending.signal.aborted) return;
       this.ending.abort();
       this.onRoom();
-      void Promise.all(Array.from(this.turns.keys(), (turn) => turn.drain())).then(() =>
-        this.drained.abort(),
-      );
+      void Promise.all(this.tenants.all.map(drain)).then(() => this.drained.abort());
     };
     signal?.addEventListener('abort', stop);
     if (signal?.aborted) stop();
-    this.claiming = this.repeat(() => this.claim(), this.ending);
-    const loops = [this.repeat(() => this.followStops(), this.drained), this.claiming];
+    this.claiming = this.errors.repeat('claim', () => this.claim(), this.ending.signal);
+    const loops = [this.changes.follow(), this.claiming];
     try {
       await Promise.all(loops);
     } finally {
       signal?.removeEventListener('abort', stop);
       stop();
       await Promise.allSettled(loops);
-      await Promise.allSettled(this.turns.values());
-      await this.listening;
-    }
-  }
-
-  /** Continues after an outage of the server. Any other error ends the worker. */
-  private async repeat(work: () => Promise<void>, { signal }: AbortController): Promise<void> {
-    // A function, because the compiler assumes that the property doesn't change.
-    const isEnding = (): boolean => signal.aborted;
-    for (let failures = 0; !isEnding();) {
-      try {
-        await work();
-        failures = 0;
-      } catch (error) {
-        if (isEnding()) return;
-        if (!isTransient(error)) throw error;
-        this.options.onError?.(error);
-        await wait(backoffMs(++failures, OUTAGE_DELAYS), signal).catch(() => undefined);
-      }
+      await Promise.allSettled(this.tenants.all.flatMap(({ turns }) => [...turns.values()]));
     }
   }
 
   private async claim(): Promise<void> {
-    const { ttlSeconds = 15, maxAttempts, retryDelayMs, agent, timeoutSeconds } = this.options;
-    const {
-      owner,
-      outcomes: { listener },
-    } = this;
+    const { ttlSeconds = 15, maxAttempts, retryDelayMs, timeoutSeconds } = this.options;
+    const { owner, listener, changes } = this;
     const limit = Math.min(this.parts.slots.free, CLAIM_LIMIT);
-    if (limit === 0 || !this.isWatching) return new Promise((resolve) => (this.onRoom = resolve));
-    const claim = { limit, ttlSeconds, owner, listener, maxAttempts, retryDelayMs, agent, timeoutSeconds };
-    this.newsDuringClaim = [];
-    for (const claimed of await withClaimGrace(this.ending.signal, (signal) =>
-      this.routes.claim(claim, signal),
-    )) {
-      const turn = new Turn(claimed, this.parts, this.handler, this.options);
-      if (this.ending.signal.aborted || claimed.isInDoubt) turn.interrupt('shutdown');
-      for (const { key, apply } of this.newsDuringClaim) if (key === claimed.key) apply(turn);
-      this.turns.set(
-        turn,
-        turn.take().finally(() => this.turns.delete(turn)),
-      );
-    }
-    this.newsDuringClaim = undefined;
-  }
-
-  private notify(key: string, apply: (turn: Turn) => void): void {
-    this.newsDuringClaim?.push({ key, apply });
-    for (const turn of this.turns.keys()) if (turn.claimed.key === key) apply(turn);
-  }
-
-  /** Without this watch, a run continues only after its suspension. The next wait starts the watch again. */
-  private async listen(): Promise<void> {
+    if (limit === 0 || !changes.isReady) return new Promise((resolve) => (this.onRoom = resolve));
+    const agents = [...this.handlers.keys()];
+    const claim = { limit, ttlSeconds, owner, listener, maxAttempts, retryDelayMs, agents, timeoutSeconds };
+    const onRetry = (error: unknown): void => this.errors.retried('claim', error);
+    let turns: readonly Turn[] = [];
+    changes.beginClaim();
     try {
-      await this.repeat(() => this.outcomes.follow(this.drained.signal), this.drained);
-    } catch (error) {
-      this.listening = undefined;
-      this.options.onError?.(error);
+      const claimed = await withClaimGrace(this.ending.signal, (signal) =>
+        this.routes.claim(claim, { signal, onRetry }),
+      );
+      turns = claimed.map((run) => this.start(run));
+    } finally {
+      changes.endClaim(turns);
     }
   }
 
-  /** Claims begin after the first event. A claim never returns a run that was stopped before it. */
-  private async followStops(): Promise<void> {
-    const filter = { type: 'runs.run', tags: { stopping: 'true' } };
-    for await (const event of this.routes.ns.watch({
-      ...filter,
-      bookmarks: true,
-      resync: 'continue',
-      signal: this.drained.signal,
-    })) {
-      if (!this.isWatching) this.onRoom();
-      this.isWatching = true;
-      if (event.type !== 'PUT') continue;
-      const { key } = Object(event.object.body) as { readonly key: string };
-      this.notify(key, (turn) => turn.interrupt('stopped'));
-    }
+  private start(claimed: ClaimedRun): Turn {
+    const handler = this.handlers.get(claimed.run.agent) as RunHandler;
+    return this.tenants.start(claimed.namespace, (outbox) => {
+      const turn = new Turn(claimed, { outbox, ...this.parts }, handler, this.options);
+      if (this.ending.signal.aborted || claimed.isInDoubt) turn.interrupt('shutdown');
+      return turn;
+    });
   }
 }

@@ -217,6 +217,7 @@ export class Sender {
         const delayMs = this.delayMs(error, retries);
         if (delayMs === undefined) throw error;
         retries++;
+        request.onRetry?.(error);
         await this.outage.pause(delayMs, { error, url: (endpoint ?? this.pool.first).url, startMs }, signal);
       }
     }

@@ -39,6 +39,8 @@ export interface OutgoingRequest {
   readonly attemptMs?: number;
   /** Called when an attempt is abandoned. Its node may still execute it. */
   readonly onTimeout?: () => void;
+  /** Receives the error of each attempt that is followed by a retry. */
+  readonly onRetry?: ((error: unknown) => void) | undefined;
   /** Marks a read that is cheapest at the leader. */
   readonly prefersLeader?: boolean;
 }

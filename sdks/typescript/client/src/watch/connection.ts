@@ -14,6 +14,7 @@ export interface WatchRequest {
   /** The position to resume after; `undefined` starts with new changes or with the current state. */
   readonly after: number | undefined;
   readonly initial: boolean;
+  readonly onRetry?: OutgoingRequest['onRetry'];
 }
 
 /** An event as a node sends it. */
@@ -152,7 +153,7 @@ export class EventConnection {
 export class SingleWatch implements WatchStream {
   constructor(private readonly connection: EventConnection) {}
 
-  open({ ns, filter, after, initial }: WatchRequest): Promise<void> {
+  open({ ns, filter, after, initial, onRetry }: WatchRequest): Promise<void> {
     const { where, prefix, type, tags } = filter;
     const headers: Record<string, string> = after === undefined ? {} : { 'last-event-id': `${after}` };
     const search = new URLSearchParams(initial ? { initial: 'true' } : {});
@@ -160,12 +161,12 @@ export class SingleWatch implements WatchStream {
     if (where !== undefined) {
       headers['content-type'] = 'application/json';
       const body = wellFormedJson({ prefix, type, tags, where });
-      return this.connection.open({ method: 'POST', path: path(), headers, body });
+      return this.connection.open({ method: 'POST', path: path(), headers, body, onRetry });
     }
     if (prefix !== undefined) search.set('prefix', prefix);
     if (type !== undefined) search.set('type', type);
     for (const [name, value] of Object.entries(tags ?? {})) search.set(`tag.${name}`, value);
-    return this.connection.open({ method: 'GET', path: path(), headers });
+    return this.connection.open({ method: 'GET', path: path(), headers, onRetry });
   }
 
   async read(): Promise<readonly ReceivedEvent[] | undefined> {

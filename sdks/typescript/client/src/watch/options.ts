@@ -31,6 +31,8 @@ export interface WatchOptions extends WatchFilter {
   readonly maxEventBytes?: number;
   /** Called each time the connection is lost, before the watch reconnects. */
   readonly onDisconnect?: (error: unknown) => void;
+  /** Receives the error of each attempt to connect that the client repeats. @internal */
+  readonly onRetry?: (error: unknown) => void;
 }
 
 /** Whether an object can stop matching the filter. Its id never changes. */

@@ -99,8 +99,9 @@ export class SharedConnection {
     const connection = new EventConnection(this.sender, new AbortController().signal, this.options);
     const headers = { 'content-type': 'application/json' };
     const body = wellFormedJson({ watches: watches.map((watch) => watch.request()) });
+    const onRetry = (error: unknown): void => watches.forEach((watch) => watch.retried(error));
     try {
-      await connection.open({ method: 'POST', path: '/v1/watch', headers, body });
+      await connection.open({ method: 'POST', path: '/v1/watch', headers, body, onRetry });
     } catch (error) {
       connection.close();
       const rejected = watches[rejectedIndex(error)];
@@ -217,6 +218,10 @@ class SharedWatch implements WatchStream {
     // Without a position, the new connection starts over, so events of the current one must not follow.
     if (after === undefined) this.isOpen = false;
     return { name: this.name, ns, filter: { prefix, type, tags, where }, after, initial };
+  }
+
+  retried(error: unknown): void {
+    if (!this.isOpen) this.wanted?.onRetry?.(error);
   }
 
   connected(): void {

@@ -155,6 +155,7 @@ export class Watch {
       filter: this.options,
       after: wantsInitial ? undefined : position,
       initial: wantsInitial,
+      onRetry: this.options.onRetry,
     };
   }
 
