@@ -13,7 +13,7 @@ export interface Tenant {
   readonly outbox: Outbox;
   /** Each turn, with its end. */
   readonly turns: Map<Turn, Promise<void>>;
-  /** Aborted after its last turn. */
+  /** Aborted after its last turn, and when the worker has drained. A failed request is then not repeated. */
   readonly ended: AbortSignal;
 }
 
@@ -25,11 +25,13 @@ interface OpenTenant extends Tenant {
 export class Tenants {
   private readonly byNamespace = new Map<string, OpenTenant>();
 
-  /** After `drained` is aborted, a failed report is not repeated. */
   constructor(
     private readonly routes: RunRoutes,
     private readonly drained: AbortSignal,
-  ) {}
+  ) {
+    // Each tenant has its own signal: runtimes warn of more than ten listeners on one.
+    drained.addEventListener('abort', () => this.byNamespace.forEach(({ end }) => end()));
+  }
 
   get all(): readonly Tenant[] {
     return [...this.byNamespace.values()];
@@ -58,11 +60,12 @@ export class Tenants {
     const ending = new AbortController();
     const tenant: OpenTenant = {
       routes,
-      outbox: new Outbox(routes, this.drained),
+      outbox: new Outbox(routes, ending.signal),
       turns: new Map(),
       ended: ending.signal,
-      end: () => ending.abort(NO_RUNS),
+      end: () => ending.abort(this.drained.reason ?? NO_RUNS),
     };
+    if (this.drained.aborted) tenant.end();
     this.byNamespace.set(namespace, tenant);
     return tenant;
   }
