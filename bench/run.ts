@@ -147,7 +147,8 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     run: streamsBench,
   },
   tenants: {
-    about: 'idle CPU time, the start and puts of three nodes with 100000 namespaces, compared with 100',
+    about:
+      'idle CPU time, the start and puts of three nodes with 100000 namespaces, compared with 100; a pool of workers',
     seconds: 15,
     run: tenantsBench,
   },
@@ -189,7 +190,8 @@ Options of storage:
   --seconds N       least length of a day (default 60)
 
 Options of tenants:
-  --tenants N       number of namespaces (default 100000)
+  --rows A,B        only these of idle, pool
+  --tenants N       number of namespaces (default 100000); the pool serves a tenth
   --seconds N       length of an idle period (default 15)
 
 Options of stalls:

@@ -46,6 +46,10 @@ export class TenantCluster {
     return new TenantCluster(tenants, await agentstateNodes(folder, environment));
   }
 
+  get urls(): readonly string[] {
+    return urlsOf(this.system);
+  }
+
   /** Resolves once a sample of the tenants, with the newest ones, uses its index. */
   async fill(): Promise<void> {
     for (const prefix of PREFIXES) {

@@ -1,11 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Scratch } from '../../tools/launcher/scratch';
 import { median } from '../percentiles';
+import { poolBench } from './pool-bench';
 import { MEMORY_MIB, TenantCluster } from './tenant-cluster';
 
 export interface TenantsBenchOptions {
   readonly tenants: number;
   readonly rounds: number;
+  readonly rows: readonly string[] | undefined;
   /** The length of an idle period, which has one scrape of each node. */
   readonly seconds: number;
   readonly print: (line: string) => void;
@@ -20,8 +22,22 @@ const SETTLE_MS = 3_000;
 
 type Note = (figure: string, cluster: TenantCluster, value: number) => void;
 
+/** The pool serves a tenth of the tenants. */
+export async function tenantsBench({
+  rows = ['idle', 'pool'],
+  ...options
+}: TenantsBenchOptions): Promise<void> {
+  if (rows.includes('idle')) await idleBench(options);
+  if (rows.includes('pool')) await poolBench(Math.ceil(options.tenants / 10), options.print);
+}
+
 /** Compares a cluster of many tenants with one of few. Both run at the same time, and each round restarts them. */
-export async function tenantsBench({ tenants, rounds, seconds, print }: TenantsBenchOptions): Promise<void> {
+async function idleBench({
+  tenants,
+  rounds,
+  seconds,
+  print,
+}: Omit<TenantsBenchOptions, 'rows'>): Promise<void> {
   const scratch = new Scratch();
   const clusters: TenantCluster[] = [];
   const figures = new Map<string, number[][]>();
