@@ -114,7 +114,7 @@
     - { wait: g2, result: { status: failed, attempts: 5 }, message: lost its lease }
     - { wait: g3, result: { status: failed, attempts: 1 }, message: Store a file }
     - { wait: g4, result: { status: done } }
-    - { objects: [type: runs.run, type: runs.run, type: runs.run, type: runs.run] }
+    - { objects: [body: { name: pay }, type: runs.run, type: runs.run, type: runs.run, type: runs.run] }
 
 - name: queued, running and waiting runs stop, and keep their output
   calls:

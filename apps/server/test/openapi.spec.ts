@@ -173,6 +173,7 @@ describe('the OpenAPI document', () => {
       'GET /v1/{ns}/watch',
       'POST /v1/{ns}/calls',
       'POST /v1/{ns}/import',
+      'POST /v1/{ns}/runs/{id}/retry',
       'POST /v1/{ns}/watch',
       'POST /v1/watch',
       ...['events', 'journal'].map((path) => `GET /v1/{ns}/runs/{id}/${path}`),

@@ -95,6 +95,7 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
     post('/runs/waiting/answers', { question: 'ok', value: 2 }),
   ],
   'POST /runs/{id}/stop': () => [post('/runs/waiting/stop', {}), post('/runs/queued/stop', {})],
+  'POST /runs/{id}/retry': () => [post('/runs/failed/retry', {}), post('/runs/queued/retry', {})],
   'POST /runs/terminate': () => [
     post('/runs/terminate', { thread: 'queued' }),
     post('/runs/terminate', { thread: 'waiting' }),
@@ -138,15 +139,17 @@ async function fill(): Promise<number> {
   return (await send(post('/lease/acquire', { ...LEASE, ttl: 7_200 }))).json<{ token: number }>().token;
 }
 
-async function sendRuns(): Promise<void> {
-  await send(post('/runs', { thread: 'waiting', id: 'waiting' }));
+async function endAttempt(run: string, end: object): Promise<void> {
+  await send(post('/runs', { thread: run, id: run }));
   const [claimed] = (await send(post('/runs/claim', { owner: 'me', ttl: 3_600 }))).json<
     { lease: { token: number } }[]
   >();
-  const end = { type: 'wait', questions: [{ id: 'ok' }] };
-  await send(
-    post('/runs/reports', { reports: [{ run: 'waiting', token: claimed?.lease.token, seq: 0, end }] }),
-  );
+  await send(post('/runs/reports', { reports: [{ run, token: claimed?.lease.token, seq: 0, end }] }));
+}
+
+async function sendRuns(): Promise<void> {
+  await endAttempt('waiting', { type: 'wait', questions: [{ id: 'ok' }] });
+  await endAttempt('failed', { type: 'fail', error: 'down' });
   await send(post('/runs', { thread: 'queued', id: 'queued' }));
 }
 

@@ -19,7 +19,7 @@ beforeEach(() => {
 
 const PAYMENT = { name: 'pay', value: 1 };
 const admin = (): RunsApi => api.as('admin', [...ALL, 'ADMIN'], ['*', 'admin://global']);
-const configure = (settings: object) => admin().call('PUT', `/admin/namespaces/${api.ns}`, settings);
+const configure = (settings: object) => api.configure(settings);
 const startedIds = async (where = api): Promise<string[]> => (await where.claim()).map(({ run }) => run.id);
 const fork = async (more = {}): Promise<RunsApi> => {
   expect((await api.call('POST', 'fork', { to: `${api.ns}-fork`, ...more })).status).toBe(201);
@@ -27,13 +27,7 @@ const fork = async (more = {}): Promise<RunsApi> => {
 };
 const merge = (how = 'fail', who = api) =>
   who.call('POST', 'merge', { from: `${api.ns}-fork`, on_conflict: how });
-const erase = async (filter: object): Promise<void> => {
-  const { id } = (await api.call('POST', 'erase', filter)).json<{ id: number }>();
-  await until(
-    'the removal',
-    async () => (await api.call('GET', `erasures/${id}`)).json<{ state: string }>().state !== 'removing',
-  );
-};
+const erase = (filter: object) => api.erase(filter);
 
 describe('a direct write', () => {
   const forged = {

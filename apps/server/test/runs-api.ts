@@ -1,4 +1,5 @@
 import { SseParser } from '#testkit';
+import { until } from '../../../tools/launcher/until';
 import { claims, mint, type TestResponse, type TestServer } from './test-server';
 
 export const ALL = ['GET', 'PUT', 'DELETE', 'WATCH', 'LEASE'];
@@ -50,6 +51,20 @@ export class RunsApi {
 
   raw(path: string, body: string, headers: Record<string, string>): Promise<TestResponse> {
     return this.test.send('POST', `/v1/${this.ns}/${path}`, { body, headers, token: this.token });
+  }
+
+  configure(settings: object): Promise<TestResponse> {
+    const admin = this.as('admin', [...ALL, 'ADMIN'], ['*', 'admin://global']);
+    return admin.call('PUT', `/admin/namespaces/${this.ns}`, settings);
+  }
+
+  /** Resolves when the matching objects are gone. */
+  async erase(filter: object): Promise<void> {
+    const { id } = (await this.call('POST', 'erase', filter)).json<{ id: number }>();
+    await until(
+      'the removal',
+      async () => (await this.call('GET', `erasures/${id}`)).json<{ state: string }>().state !== 'removing',
+    );
   }
 
   send(id: string, more: object = {}): Promise<TestResponse> {

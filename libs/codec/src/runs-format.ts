@@ -11,6 +11,7 @@ const ACTIONS: Readonly<Record<RunAction['type'], true>> = {
   report: true,
   answer: true,
   stop: true,
+  retry: true,
   terminate: true,
   align: true,
 };

@@ -12,6 +12,7 @@ export const RUN_IDS = {
   queue: 'runs/queue/',
   result: 'runs/result/',
   events: 'runs/events/',
+  failure: 'runs/failure/',
 } as const;
 
 /** Workers of 0.2 claim only the type `queue`. `laterQueue` has a first run that they would serve wrongly. */
@@ -22,6 +23,7 @@ export const RUN_TYPES = {
   /** Its first run has an agent. Workers without one claim only the types that begin with that of `queue`. */
   agentQueue: 'runs.agent-queue',
   result: 'runs.result',
+  failure: 'runs.failure',
 } as const;
 
 export const UNFINISHED_STATUSES = ['queued', 'running', 'waiting'] as const;
@@ -45,7 +47,15 @@ export interface RunsCommand {
 
 /** Fields whose names end with `Json` are compact JSON text. */
 export type RunAction =
-  SendRun | ClaimRuns | WithdrawClaim | ReportRuns | AnswerRun | StopRun | TerminateRuns | AlignRuns;
+  | SendRun
+  | ClaimRuns
+  | WithdrawClaim
+  | ReportRuns
+  | AnswerRun
+  | StopRun
+  | RetryRun
+  | TerminateRuns
+  | AlignRuns;
 
 /** The fields that a caller or a parent gives to a new run. */
 export interface NewRun {
@@ -219,6 +229,12 @@ export interface AnswerRun {
 /** The result is the run's object. */
 export interface StopRun {
   readonly type: 'stop';
+  readonly id: string;
+}
+
+/** The result is the object of the run that continues a failed one. */
+export interface RetryRun {
+  readonly type: 'retry';
   readonly id: string;
 }
 

@@ -243,7 +243,7 @@ function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolea
 
 /** A run can still be answered, stopped and ended. */
 function growsRuns({ action }: RunsCommand): boolean {
-  if (action.type !== 'report') return action.type === 'send' || action.type === 'claim';
+  if (action.type !== 'report') return ['send', 'retry', 'claim'].includes(action.type);
   return action.reports.some(
     ({ eventsJson, results, starts }) => eventsJson !== '' || results.length > 0 || starts !== undefined,
   );
@@ -273,6 +273,7 @@ function levelOfWrite({ operations, merge }: WriteCommand): number {
 }
 
 function levelOfRuns({ action }: RunsCommand): number {
+  if (action.type === 'retry') return RULES_LEVEL;
   if (action.type === 'claim' && action.listener !== undefined) return STAYS_LEVEL;
   return action.type === 'report' && action.reports.some(needsListener) ? STAYS_LEVEL : RUNS_LEVEL;
 }

@@ -105,7 +105,7 @@ export class Descendants {
     const child = StoredRun.parse(bytes);
     const name = child?.name('parent_name') ?? '';
     if (!child || !keys.some((key) => childKey(digest, key, name) === child.key)) return false;
-    this.mark(`thread ${threadDigest(digest, child.id)}`);
+    this.mark(`thread ${threadDigest(digest, child.thread)}`);
     return true;
   }
 

@@ -37,6 +37,7 @@ import { costOf, meets } from '../where/where';
 import { decodeVersionEntry } from '../rows/version-index';
 import { type Erasure, PHASES } from '../rows/erasure-rows';
 import { eraseStream } from '../streams/stored-streams';
+import { hasLiveSuccessor } from '../runs/failures';
 import { matchesWholeThreads } from '../runs/filters';
 import { hasRunRules, readRules, Rules } from '../rows/rules-row';
 import { resultsOf } from '../runs/stored-run';
@@ -239,8 +240,9 @@ export class RemovalStep {
   private removeStreamOf(owner: Pick<ChangeRow, 'id' | 'labels'>): void {
     const { state, ns, erasure, step } = this;
     if (erasure.streams === undefined || this.headOf(owner.id)) return;
-    if (removeOwnedStream(state, ns.number, owner, step.tsMs)) erasure.streams += 1;
     const events = ownedStream(state.rows, owner);
+    if (this.descendants && events !== undefined && hasLiveSuccessor(state.rows, ns.number, events)) return;
+    if (removeOwnedStream(state, ns.number, owner, step.tsMs)) erasure.streams += 1;
     if (!events?.startsWith(RUN_IDS.events) || !hasRunRules(state.rows)) return;
     const { parent, children } = readLabels(owner.labels).tags;
     const isOfThread = this.selectors.every(

@@ -3,6 +3,7 @@ import { decodeUtf8, encodeUtf8 } from '#codec';
 import { type ChangeBatch, RUN_IDS } from '#contracts';
 import { ChangeRow } from '../rows/change-row';
 import { HeadRow, readLabels } from '../rows/head-row';
+import { dropFailure } from '../runs/failures';
 import { RunsCommit } from '../runs/runs-commit';
 import { isUnfinished } from '../runs/stored-run';
 import { Threads } from '../runs/threads';
@@ -29,8 +30,10 @@ export function* stopRuns(context: RewindContext): Steps<readonly ChangeBatch[]>
       break;
     }
     state.spend(row.length);
-    const run =
-      isUnfinished(readLabels(labels).tags['status']) && threads.run(decodeUtf8(key, prefix.length));
+    const { status, kept, thread = '' } = readLabels(labels).tags;
+    // A successor would depend on the same data.
+    if (kept !== undefined) dropFailure(threads.commit, thread);
+    const run = isUnfinished(status) && threads.run(decodeUtf8(key, prefix.length));
     if (!run || run.isFinished) continue;
     // This scan reaches the children too. Their parent would stop them without the reason, and wait for their workers.
     threads.terminate(run.children.length > 0 ? run.with({ children: [] }) : run, REASON);

@@ -1,7 +1,8 @@
 // The timers of a run. Its object has the earliest as `not_before`, so the index of expiries rings it, at the log's time.
 import { LIMITS } from '#contracts';
-import { endFamily } from './children';
+import { continueChildren, endFamily } from './children';
 import { storeOutcome } from './results';
+import { withSetbacks } from './setbacks';
 import { withOutcome } from './stays';
 import { type Sleep, type StoredRun, timeText, untilMs } from './stored-run';
 import type { Threads } from './threads';
@@ -17,6 +18,7 @@ export function ringAlarm(threads: Threads, id: string): void {
   if (!run || run.alarmMs > tsMs) return;
   if (run.isFinished && hasBudget) threads.windUp(run, { mustProgress: true });
   else if (run.isFinished) endFamily(threads, run);
+  else if (run.calledChildren.length > 0) continueChildren(threads, id, { mustProgress: true });
   else if (run.isDelayed) join(threads, run);
   else if (run.stopMs <= tsMs) stopWithoutWorker(threads, run);
   else if (run.status === 'running' && run.time('timeout_at') <= tsMs) timeOut(threads, run);
@@ -63,6 +65,7 @@ function wake(threads: Threads, run: StoredRun): void {
       unanswered: [...run.unanswered, ...timedOut],
     }),
   });
-  threads.save(woken(withOutcome(changed)));
+  const setbacks = late.map(({ id }) => ({ id, type: 'question' }) as const);
+  threads.save(woken(withOutcome(withSetbacks(changed, setbacks))));
   threads.setQueue(run.thread, {});
 }

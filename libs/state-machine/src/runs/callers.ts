@@ -2,8 +2,11 @@
 import { utf8Length } from '#codec';
 import { type AnswerRun, type Applied, LIMITS, parseExactJson, RUN_IDS, type SendRun } from '#contracts';
 import { rejected } from '../rows/rejection';
+import { markRepeated } from './failures';
+import { hasOutcome } from './results';
 import { withAnswer } from './stays';
 import { StoredRun, timeText, untilMs } from './stored-run';
+import { createSuccessor, hasLostResults, refusalToContinue, successorId } from './successors';
 import { isQueue, type Threads } from './threads';
 import { woken } from './waits';
 
@@ -46,19 +49,66 @@ export function send(threads: Threads, action: SendRun): RunOutcome {
       'thread_busy',
       `thread ${quoted(thread)} has the unfinished run ${quoted(busy)}; wait for it, or stop it`,
     );
-  if (ifBusy !== 'interrupt' && !delayMs && ids.length >= LIMITS.threadRuns)
-    return rejected(
-      'thread_busy',
-      `thread ${quoted(thread)} has ${LIMITS.threadRuns} unfinished runs; wait for them, or stop them`,
-    );
+  if (ifBusy !== 'interrupt' && !delayMs && ids.length >= LIMITS.threadRuns) return fullThread(thread);
   if (ifBusy === 'interrupt' && !endAll(threads, thread, (run) => threads.stop(run))) return undefined;
 
-  const retry = earlier && { retry_of: earlier.id, once_key: earlier.onceKey };
+  const repetition = earlier && { retry_of: earlier.id, once_key: earlier.onceKey };
   const fields = {
-    ...{ thread, key, retention_seconds: action.retentionSeconds, trace: commit.provenance?.trace, ...retry },
+    ...{
+      thread,
+      key,
+      retention_seconds: action.retentionSeconds,
+      trace: commit.provenance?.trace,
+      ...repetition,
+    },
     start_at: delayMs ? timeText(commit.tsMs + delayMs) : undefined,
   };
-  return threads.create(StoredRun.create(id, fields, action));
+  if (!earlier || !commit.hasBudget) return threads.create(StoredRun.create(id, fields, action));
+  markRepeated(commit, earlier);
+  const { agent = earlier.name('agent'), metadataJson = earlier.fields.get('metadata') } = action;
+  return threads.create(StoredRun.create(id, fields, { ...action, agent, metadataJson }));
+}
+
+function fullThread(thread: string): Applied {
+  return rejected(
+    'thread_busy',
+    `thread ${quoted(thread)} has ${LIMITS.threadRuns} unfinished runs; wait for them, or stop them`,
+  );
+}
+
+/** Returns the successor of a failed run, and sends it if there is none. */
+export function retry(threads: Threads, run: StoredRun): RunOutcome {
+  const { id, status, thread } = run;
+  const refused = (reason: string): Applied => rejected('conflict', `run ${quoted(id)} ${reason}`);
+  const successor = threads.run(successorId(threads.commit, run));
+  if (run.isFinished && successor?.key === run.key) return successor;
+  if (run.successor !== undefined)
+    return refused(
+      `was continued by ${quoted(run.successor)}, which has expired or was deleted; send a new run`,
+    );
+  if (status !== 'failed') return refused(`is ${status}; only a failed run can be retried`);
+  const parent = run.name('parent');
+  if (parent !== undefined)
+    return refused(
+      `is a child, and continues only with its parent; retry ${quoted(run.name('root') ?? parent)}`,
+    );
+  const reason = refusalToContinue(threads, run) ?? lostChildOf(threads, run);
+  if (reason !== undefined)
+    return refused(
+      `can't continue safely: ${reason}. To start over with the same idempotency keys, send a run with retry_of`,
+    );
+  if (threads.queue(thread).ids.length >= LIMITS.threadRuns) return fullThread(thread);
+  return createSuccessor(threads, run);
+}
+
+/** Reads only tags. A further obstacle, also of a descendant, becomes the error of that child when it is called. */
+function lostChildOf({ commit }: Threads, run: StoredRun): string | undefined {
+  const causes = new Set(run.setbacks.map((one) => one.run));
+  const lost = run.keptChildren.find(
+    ({ id: name, run: id }) =>
+      (causes.has(id) || !hasOutcome(commit, run, 'child', name)) && hasLostResults(commit, id),
+  );
+  return lost && `the results of its child ${quoted(lost.id)} are gone`;
 }
 
 export function answer(

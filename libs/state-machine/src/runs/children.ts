@@ -3,20 +3,18 @@ import { LIMITS, RUN_IDS, RUN_TYPES, type WaitStart } from '#contracts';
 import { childKey, idOfChild, lineageBelow } from './lineage';
 import { storeOutcome } from './results';
 import { jsonOfFields } from './run-fields';
-import { ITEM_BYTES, type RunsCommit } from './runs-commit';
+import { ITEM_BYTES } from './runs-commit';
+import { withSetbacks } from './setbacks';
 import { withOutcome } from './stays';
-import { StoredRun, timeText } from './stored-run';
+import { isRunName, StoredRun, timeText } from './stored-run';
+import { createSuccessor, refusalToContinue, type ThreadQueues } from './successors';
 import { woken, wokenSoon } from './waits';
 
 /** The part of `Threads` that is needed here. That class imports this file. */
-interface Threads {
-  readonly commit: RunsCommit;
-  run(id: string): StoredRun | undefined;
+interface Threads extends ThreadQueues {
   isUnfinished(id: string, thread: string): boolean;
   create(run: StoredRun): StoredRun;
-  save(run: StoredRun): StoredRun;
   stop(run: StoredRun): StoredRun;
-  setQueue(thread: string, changes: object): void;
 }
 
 /** The JSON texts of the fields of a child's outcome. */
@@ -27,6 +25,13 @@ const DELETED: Outcome = new Map([
   ['error', '"it was deleted"'],
 ]);
 
+function failure(error: string): Outcome {
+  return new Map([
+    ['status', '"failed"'],
+    ['error', JSON.stringify(error)],
+  ]);
+}
+
 function outcomeOf(run: StoredRun): Outcome {
   return new Map([
     ['status', `"${run.status}"`],
@@ -35,8 +40,19 @@ function outcomeOf(run: StoredRun): Outcome {
   ]);
 }
 
-/** The id and the thread of a child. They are the same in every attempt of its parent, and after a restore. */
-export function childId({ commit }: Threads, parent: StoredRun, name: string): string {
+/** The id of a child is its thread, unless it continues another run. */
+export function childId(threads: Threads, parent: StoredRun, name: string): string {
+  return keptChild(threads, parent, name) ?? childThread(threads, parent, name);
+}
+
+function keptChild({ commit }: Threads, { keptChildren }: StoredRun, name: string): string | undefined {
+  if (!commit.hasBudget) return undefined;
+  commit.state.spend(keptChildren.length);
+  return keptChildren.find(({ id }) => id === name)?.run;
+}
+
+/** It is the same in every attempt of the parent, and after a restore. */
+function childThread({ commit }: Threads, parent: StoredRun, name: string): string {
   const key = childKey(commit.state.digest, parent.key, name);
   return commit.hasBudget ? idOfChild(key, parent.value('lineage')) : key;
 }
@@ -53,7 +69,12 @@ export function startChild(threads: Threads, run: StoredRun, start: WaitStart & 
   const { name } = start;
   const { children } = parent;
   if (children.includes(name)) return;
-  const id = childId(threads, parent, name);
+  if (keptChild(threads, parent, name) !== undefined) {
+    const called = [...parent.calledChildren, name];
+    threads.save(parent.with({ children: [...children, name], called_children: called, early_wakes: 0 }));
+    return continueChildren(threads, parent.id);
+  }
+  const id = childThread(threads, parent, name);
   const rootId = parent.name('root') ?? parent.id;
   const depth = parent.count('depth') + 1;
   const error = refusalOf(threads, id, depth, threads.run(rootId));
@@ -76,6 +97,57 @@ export function startChild(threads: Threads, run: StoredRun, start: WaitStart & 
     trace: parent.name('trace'),
   };
   threads.create(StoredRun.create(id, fields, start));
+}
+
+/**
+ * Continues the kept children that a successor has called. They can be large although their starts are small, so the
+ * parent's alarm continues those that exceed the budget.
+ */
+export function continueChildren(threads: Threads, parentId: string, { mustProgress = false } = {}): void {
+  for (let isFirst = mustProgress; isFirst || !threads.commit.isSpent; isFirst = false) {
+    const parent = threads.run(parentId) as StoredRun;
+    const [name, ...rest] = parent.calledChildren;
+    if (name === undefined) return;
+    continueChild(threads, threads.save(parent.with({ called_children: rest })), name);
+  }
+}
+
+function continueChild(threads: Threads, parent: StoredRun, name: string): void {
+  const { commit } = threads;
+  const id = childId(threads, parent, name);
+  const found = threads.run(id);
+  const child = found?.key === childKey(commit.state.digest, parent.key, name) ? found : undefined;
+  if (child?.status === 'done') return deliverOutcome(threads, parent, { id, name }, outcomeOf(child));
+  const refusal = child
+    ? child.isFinished && refusalToContinue(threads, child)
+    : 'it has expired, or was deleted';
+  if (!child || refusal)
+    return deliverOutcome(threads, parent, { id, name }, failure(`it can't continue: ${refusal}`));
+  const family = { parent: parent.id, root: parent.name('root') ?? parent.id };
+  // A child that the stop has not ended yet continues as the same run, so that its running effects can finish.
+  if (!child.isFinished) return void threads.save(child.without('kept').with(family, false));
+  const successor = createSuccessor(threads, child, family);
+  const kept = parent.keptChildren.map((one) => (one.id === name ? { id: name, run: successor.id } : one));
+  commit.state.spend(ITEM_BYTES * kept.length);
+  threads.save(parent.with({ kept_children: kept }));
+}
+
+/** Returns a run that has failed, with the children that its successor continues. */
+export function withKeptChildren(threads: Threads, run: StoredRun): StoredRun {
+  const ids = new Map(run.keptChildren.map(({ id, run: child }) => [id, child]));
+  for (const name of run.children) if (!ids.has(name)) ids.set(name, childThread(threads, run, name));
+  for (const { id, run: child } of run.setbacks) if (isRunName(child)) ids.set(id, child);
+  if (ids.size === 0) return run;
+  return run.with({ kept_children: Array.from(ids, ([id, child]) => ({ id, run: child })) });
+}
+
+/** Whether the failure of its parent, or of a run above that, has stopped a run. */
+export function hasFailedParent(threads: Threads, child: StoredRun): boolean {
+  return child.value('kept') === true || mayContinue(finishedParent(threads, child));
+}
+
+function mayContinue(run: StoredRun | undefined): boolean {
+  return run !== undefined && (run.isKept || run.successor !== undefined);
 }
 
 function refusalOf(
@@ -117,9 +189,12 @@ export function collectChildren(
   ifMissing: (key: string) => 'deleted' | 'unfinished' | 'undecided',
 ): boolean {
   let hasProgressed = false;
+  const called = new Set(parent.calledChildren);
   for (const name of new Set(parent.children)) {
-    const id = childId(threads, parent, name);
-    if (threads.isUnfinished(id, id)) continue;
+    if (called.has(name)) continue;
+    const thread = childThread(threads, parent, name);
+    const id = keptChild(threads, parent, name) ?? thread;
+    if (threads.isUnfinished(id, thread)) continue;
     if (hasProgressed && threads.commit.isSpent) return false;
     const child = threads.run(id);
     const key = childKey(threads.commit.state.digest, parent.key, name);
@@ -135,11 +210,15 @@ export function collectChildren(
 
 /** Whether the parent of a run has finished. Its alarm may not have reached this child, or may have rung before an import. */
 export function hasFinishedParent(threads: Threads, child: StoredRun): boolean {
+  return finishedParent(threads, child) !== undefined;
+}
+
+function finishedParent(threads: Threads, child: StoredRun): StoredRun | undefined {
   const [parentId, name] = [child.name('parent'), child.name('parent_name')];
-  if (parentId === undefined || name === undefined) return false;
+  if (parentId === undefined || name === undefined) return undefined;
   const { thread = '' } = threads.commit.tags(RUN_IDS.run + parentId, RUN_TYPES.run) ?? {};
   const parent = threads.isUnfinished(parentId, thread) ? undefined : threads.run(parentId);
-  return parent?.isFinished === true && childId(threads, parent, name) === child.id;
+  return parent?.isFinished === true && childId(threads, parent, name) === child.id ? parent : undefined;
 }
 
 /** Reports the last version of an unfinished run that was deleted or erased to its parent. */
@@ -149,9 +228,14 @@ export function reportDeletion(threads: Threads, gone: StoredRun): void {
 
 export function stopChild(threads: Threads, parent: StoredRun, name: string | undefined): void {
   const child = name === undefined ? undefined : threads.run(childId(threads, parent, name));
+  // The successor has taken it over.
+  if (threads.commit.hasBudget && parent.successor !== undefined && child?.name('parent') !== parent.id)
+    return;
   // Clients can write a chain of any length, which would overflow the stack.
   const depth = child?.count('depth') ?? 0;
-  if (child && depth > parent.count('depth') && depth <= LIMITS.runDepth) threads.stop(child);
+  if (!child || depth <= parent.count('depth') || depth > LIMITS.runDepth) return;
+  // The parent may be gone by the time that the worker of the child has ended it.
+  threads.stop(threads.commit.hasBudget && mayContinue(parent) ? child.with({ kept: true }) : child);
 }
 
 function reportToParent(threads: Threads, child: StoredRun, outcome: Outcome): void {
@@ -168,11 +252,13 @@ function deliverOutcome(
   { id, name }: { readonly id: string; readonly name: string },
   outcome: Outcome,
 ): void {
-  const valueJson = jsonOfFields([['id', `"${id}"`], ...outcome]);
-  threads.commit.state.spend(ITEM_BYTES * parent.children.length);
+  const valueJson = jsonOfFields([['id', JSON.stringify(id)], ...outcome]);
+  threads.commit.state.spend(ITEM_BYTES * (parent.children.length + parent.setbacks.length));
   storeOutcome(threads.commit, parent, { type: 'child', name }, valueJson);
   const children = parent.children.filter((one) => one !== name);
-  const rest = withOutcome(parent.with({ children }));
+  const hasFailed = outcome.get('status') === '"failed"';
+  const setbacks = hasFailed ? [{ id: name, type: 'child', run: id } as const] : [];
+  const rest = withOutcome(withSetbacks(parent.with({ children }), setbacks));
   threads.save(children.length === 0 ? woken(rest) : wokenSoon(rest, threads.commit.tsMs));
   threads.setQueue(parent.thread, {});
 }

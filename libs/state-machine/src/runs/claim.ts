@@ -1,6 +1,7 @@
 import { agentsOf, type ClaimRuns, type Lease, type ObjectVersion, RUN_IDS } from '#contracts';
 import { collectChildren, hasFinishedParent } from './children';
 import { alignEvents } from './events';
+import { dropFailure } from './failures';
 import { RunningLimit } from './running-limit';
 import { withClaim } from './stays';
 import type { StoredRun } from './stored-run';
@@ -93,6 +94,7 @@ function start(threads: Threads, found: StoredRun, action: ClaimRuns): StoredRun
   const failures = run.count('failures') + (hasDied ? 1 : 0);
   const death = hasDied ? { failures, error: `the worker ${run.text('worker')} died or lost its lease` } : {};
   if (hasDied && run.recentFailures + 1 >= maxAttempts) return threads.finish(after(run, 'fail', death));
+  if (hasBudget) dropFailure(threads.commit, run.thread);
   // A leader of 0.3 passes on the listener of a forwarded claim, and ignores it.
   const claimed = hasBudget ? withClaim(run, action, seq) : run;
   return threads.save(

@@ -59,6 +59,15 @@ export function closeEvents(
   commit.wakeReaders(id);
 }
 
+/** A successor appends to the events of the run that it continues. */
+export function reopenEvents(commit: RunsCommit, id: string): void {
+  const previous = commit.stream(id);
+  if (!previous) return;
+  const stream = { ...previous, isClosed: false, ttlSeconds: undefined, expiresAtMs: 0 };
+  storeStream(commit.state, commit.ns, { id, stream, previous });
+  commit.wakeReaders(id);
+}
+
 /** Begins an epoch at a position. Readers can't resume behind it by the number of an event, which other events had. */
 export function markReplaced(commit: RunsCommit, id: string, from: number): void {
   const previous = commit.stream(id);

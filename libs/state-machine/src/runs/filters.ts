@@ -33,6 +33,8 @@ function isTagOfRuns(name: string, value: string): boolean {
     'paused',
     'listener',
     'idle_token',
+    'kept',
+    'successor',
   ].includes(name);
 }
 

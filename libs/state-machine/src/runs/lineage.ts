@@ -22,8 +22,8 @@ export const lineageIn = (childId: string): string => childId.slice(HALF_DIGITS)
 
 /** Returns the lineage for the children of a run. A child of 0.3 has its key as its id, and so has none to pass on. */
 export function lineageBelow(digest: Digest, run: StoredRun): string {
-  const hasLineage = run.name('parent') !== undefined && run.id !== run.key;
-  return hasLineage ? lineageIn(run.id) : threadDigest(digest, run.thread);
+  const hasLineage = run.name('parent') !== undefined && run.thread !== run.key;
+  return hasLineage ? lineageIn(run.thread) : threadDigest(digest, run.thread);
 }
 
 /** `lineage` is the field of the parent, which a client may have written. */

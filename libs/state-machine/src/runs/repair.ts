@@ -12,6 +12,7 @@ import { changeKey } from '../store/keys';
 import type { Steps } from '../store/steps';
 import { childId, reportDeletion, stopChild } from './children';
 import { markReplaced } from './events';
+import { dropFailure, hasLiveSuccessor } from './failures';
 import { restoreQueue, restoreRun, restoreStay } from './invariant';
 import { type Cause, type CommitContext, RunsCommit } from './runs-commit';
 import { isRunName, isUnfinished, resultsOf, StoredRun } from './stored-run';
@@ -98,11 +99,12 @@ class ChangeRepair {
   private afterRunChange(id: string, change: ChangeRow): NextItem {
     const { threads, commit, owed } = this;
     const previous = this.endedBy(change);
-    const { thread, status, events, stopping } = tagsOfRun(previous);
+    const { thread, status, events, stopping, kept } = tagsOfRun(previous);
     const head = commit.head(RUN_IDS.run + id);
     const wasRunning = status === 'running' && head?.commitSeq === owed.seq && !owed.isMerge;
     restoreStay(threads, id, { wasRunning, wasStopping: wasRunning && stopping !== undefined });
     restoreRun(threads, id, { wasRunning });
+    this.afterStart(change);
     if (!previous || !isRunName(thread)) return undefined;
     const run = threads.run(id);
     const isDeleted = !head || (head.createdSeq > owed.seq && run?.events !== events);
@@ -110,6 +112,7 @@ class ChangeRepair {
       // An import has replaced a finished run with an earlier state of it.
       const isReopened = change.isPut && isUnfinished(tagsOfRun(change)['status']) && !owed.isMerge;
       if (isReopened && run?.isFinished === false) markReplaced(commit, run.events, 0);
+      if (kept !== undefined && run?.events !== events) return this.afterLoss(previous, true);
       return isDeleted && this.hadAlarm(previous) ? this.afterLoss(previous, isDeleted) : undefined;
     }
     const hasLeft = run?.thread !== thread;
@@ -117,10 +120,17 @@ class ChangeRepair {
     return hasLeft || isDeleted ? this.afterLoss(previous, isDeleted) : undefined;
   }
 
+  /** A worker of 0.2 starts a run by a direct write. */
+  private afterStart(change: ChangeRow): void {
+    const { thread, status } = change.isPut ? tagsOfRun(change) : {};
+    if (status === 'running' && isRunName(thread) && this.existed(RUN_IDS.failure + thread))
+      dropFailure(this.commit, thread);
+  }
+
   /** Reports a run that is gone to its parent, stops its children, and removes its events and results. */
   private afterLoss(previous: ChangeRow, isDeleted: boolean): NextItem {
     const { threads, commit } = this;
-    const { parent, children, status, events = '' } = tagsOfRun(previous);
+    const { parent, children, status, events = '', thread = '', kept } = tagsOfRun(previous);
     const gone = (parent ?? children) === undefined ? undefined : StoredRun.parse(commit.read(previous));
     if (gone) {
       if (!gone.isFinished && this.existed(RUN_IDS.run + (parent ?? ''))) reportDeletion(threads, gone);
@@ -130,10 +140,13 @@ class ChangeRepair {
       if (item !== undefined) return item;
     }
     if (!isDeleted || !events.startsWith(RUN_IDS.events)) return undefined;
-    // The events of an unfinished run never expire, and neither do results.
-    if (isUnfinished(status)) this.removeEvents(events);
-    const results = resultsOf(events.slice(RUN_IDS.events.length));
-    return commit.deleteAll(results, this.owed.seq) ? undefined : (gone?.children.length ?? 0);
+    if (hasLiveSuccessor(commit.state.rows, commit.ns, events)) return undefined;
+    const key = events.slice(RUN_IDS.events.length);
+    if (kept !== undefined && this.existed(RUN_IDS.failure + thread)) dropFailure(commit, thread, key);
+    // Open events never expire, and neither do results. A fork can have those of a successor without that run.
+    const isOpen = kept === undefined ? isUnfinished(status) : commit.stream(events)?.isClosed === false;
+    if (isOpen) this.removeEvents(events);
+    return commit.deleteAll(resultsOf(key), this.owed.seq) ? undefined : (gone?.children.length ?? 0);
   }
 
   private removeEvents(id: string): void {

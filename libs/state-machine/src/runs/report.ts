@@ -20,6 +20,7 @@ import { startChild } from './children';
 import { announce, appendEvents } from './events';
 import { closedSleepMs, hasOutcome, storeClosedSleep, storeOnce } from './results';
 import { RunningLimit } from './running-limit';
+import { afterWork } from './setbacks';
 import { afterStay } from './stays';
 import type { StoredRun } from './stored-run';
 import type { Threads } from './threads';
@@ -134,6 +135,7 @@ function changeRun(threads: Threads, before: StoredRun, given: RunReport): void 
     threads.save(before.with({ past_failures: before.count('failures') }));
   if (before.isIdle && eventsJson !== '' && before.value('interrupted') !== true)
     threads.save(latest().with({ interrupted: true }));
+  if (before.setbacks.length > 0) settleSetbacks(threads, latest(), given);
   storeResults(threads, latest(), results);
   for (const start of starts) {
     if (start.type === 'close_sleep') closeSleep(threads, latest(), start.name);
@@ -142,6 +144,25 @@ function changeRun(threads: Threads, before: StoredRun, given: RunReport): void 
   if (starts.length > 0) threads.setQueue(before.thread, {});
   if (stay && !before.isStopping) storeStay(threads, latest(), stay);
   if (end) endAttempt(threads, latest(), end);
+}
+
+function settleSetbacks(threads: Threads, run: StoredRun, given: RunReport): void {
+  const { commit } = threads;
+  const { results, starts = [], stay, end } = given;
+  const known = new Set(
+    [...run.children, ...run.keptChildren.map(({ id }) => id)].map((id) => `child ${id}`),
+  );
+  for (const { id } of run.sleeps) known.add(`sleep ${id}`);
+  for (const { id } of [...run.answers, ...run.unanswered, ...run.questions]) known.add(`question ${id}`);
+  const questions = (end?.type === 'wait' ? end : stay)?.questions ?? [];
+  const hasNewWait =
+    questions.some(({ id }) => !known.has(`question ${id}`)) ||
+    starts.some(
+      ({ type, name }) =>
+        type !== 'close_sleep' && !known.has(`${type} ${name}`) && !hasOutcome(commit, run, type, name),
+    );
+  const settled = afterWork(run, results, hasNewWait);
+  if (settled !== run) threads.save(settled);
 }
 
 function storeResults(threads: Threads, run: StoredRun, results: readonly OnceResult[]): void {

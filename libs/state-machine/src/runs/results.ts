@@ -1,6 +1,7 @@
 // The objects with the results of a run: those of `once`, and the outcomes of its sleeps and children.
 import { encodeUtf8 } from '#codec';
 import { type OnceResult, RUN_TYPES, type Tags, type WaitStart } from '#contracts';
+import { lastRunOf } from './failures';
 import type { RunsCommit } from './runs-commit';
 import { jsonOfFields } from './run-fields';
 import { resultsOf, type Sleep, type StoredRun, untilMs } from './stored-run';
@@ -61,6 +62,23 @@ export function hasOutcome(
   name: string,
 ): boolean {
   return commit.has(resultsOf(run.key) + digestOf(commit, `\n${type}\n${name}`));
+}
+
+export function deleteOutcome(
+  commit: RunsCommit,
+  run: StoredRun,
+  type: WaitStart['type'],
+  name: string,
+): void {
+  commit.delete(resultsOf(run.key) + digestOf(commit, `\n${type}\n${name}`));
+}
+
+/** Names the run that uses the results from now on. It has the form of an error without a value, which workers ignore. */
+export function storeLastRun(commit: RunsCommit, { id: successor, key, thread }: StoredRun): void {
+  const id = lastRunOf(key);
+  const bodyJson = JSON.stringify({ name: 'agentstate.successor', kind: 'error', call: 'successor' });
+  const tags = { thread, successor };
+  commit.put(id, () => ({ op: 'put', id, type: RUN_TYPES.result, bodyJson, tags, parents: [] }));
 }
 
 function store(

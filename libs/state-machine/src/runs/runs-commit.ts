@@ -158,6 +158,14 @@ export class RunsCommit {
     return found.length <= limit;
   }
 
+  /** Counts the objects with a prefix up to a limit, including the new ones of this commit. */
+  count(prefix: string, limit: number): number {
+    let count = [...this.state.rows.scan({ ...prefixRange(this.headKey(prefix)), limit })].length;
+    for (const [id, put] of this.objects)
+      if (id.startsWith(prefix)) count += put === 'delete' ? -1 : this.head(id) ? 0 : 1;
+    return Math.min(count, limit);
+  }
+
   stream(id: string): StreamRow | undefined {
     const stream = readStreamRow(this.state.rows, this.ns, id);
     return stream && !stream.isGone && isUnexpired(stream, this.tsMs) ? stream : undefined;
@@ -194,14 +202,19 @@ export class RunsCommit {
       const view = viewCommand(encodeCommand(write, tsMs)) as WriteView;
       const directChanges = state.touchedRuns.length;
       const { outcome, changes } = yield* applyWrite(view, this.context);
-      // These changes keep the invariant of runs, so they need no repair.
-      state.touchedRuns.length = directChanges;
+      // These changes keep the invariant of runs, so they need no repair. But a new run can replace an expired one.
+      for (const touched of state.touchedRuns.splice(directChanges))
+        if (this.hasExpiredWithResults(touched.previous)) state.touchedRuns.push(touched);
       if (outcome.kind === 'rejected') throw new Error(`a write of runs was rejected: ${outcome.code}`);
       [objects] = changes;
     }
     const namespace = state.namespace(ns);
     if (streams.size === 0 || !namespace) return objects ? [objects] : [];
     return [{ ...commitStreams(state, namespace, [...streams.keys()], { objects }), appends: streams }];
+  }
+
+  private hasExpiredWithResults(head: HeadRow | undefined): boolean {
+    return this.hasBudget && head?.isLive(this.tsMs) === false && 'kept' in readLabels(head.labels).tags;
   }
 
   private deletionsLeft(): number {

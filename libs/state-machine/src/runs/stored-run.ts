@@ -26,7 +26,8 @@ export interface Question {
   readonly data?: unknown;
   /** The time at which it times out. */
   readonly until?: string | undefined;
-  readonly timed_out?: true;
+  readonly timed_out?: true | undefined;
+  readonly order?: number | undefined;
   /** Its event doesn't mark the output before it as valid. */
   readonly early?: true | undefined;
 }
@@ -37,6 +38,27 @@ export type Sleep = Pick<Question, 'id' | 'until'>;
 export interface Answer extends Question {
   readonly value?: unknown;
   readonly by: string | null;
+}
+
+/** A failed child or a timed-out question; `id` is its name. See `setbacks.ts`. */
+export interface Setback {
+  readonly id: string;
+  readonly type: 'child' | 'question';
+  /** The id of the child. */
+  readonly run?: string;
+  /** Whether the handler has got the outcome, according to the notes. Absent until the worker stores notes. */
+  readonly state?: 'delivered' | 'undelivered';
+}
+
+/** A child that a successor continues; `id` is its name, and `run` the last run of its chain. */
+export interface KeptChild {
+  readonly id: string;
+  readonly run: string;
+}
+
+export interface QuestionTimeout {
+  readonly id: string;
+  readonly ms: number;
 }
 
 /** The fields that transitions set, with their stored names. */
@@ -64,6 +86,18 @@ export interface RunChanges {
   readonly last_wait?: { readonly offset: number; readonly place: string | undefined };
   readonly stay?: Stay;
   readonly worked_ms?: number;
+  readonly parent?: string;
+  readonly root?: string;
+  readonly setbacks?: readonly Setback[];
+  readonly question_timeouts?: readonly QuestionTimeout[];
+  readonly kept?: true;
+  readonly kept_children?: readonly KeptChild[];
+  readonly called_children?: readonly string[];
+  readonly open_questions?: readonly Question[];
+  readonly events_end?: number | undefined;
+  readonly successor?: string;
+  readonly continues?: string;
+  readonly first_id?: string;
   readonly start_at?: Time;
   readonly wake_at?: Time;
   readonly retry_at?: Time;
@@ -75,7 +109,7 @@ export interface RunChanges {
 type Time = string | null;
 type TimeField = keyof RunChanges & `${string}_at`;
 /** The fields that are set once, when a run is created. */
-type FixedField = 'agent' | 'parent' | 'parent_name' | 'root' | 'depth' | 'timeout_ms' | 'trace';
+type FixedField = 'agent' | 'parent_name' | 'depth' | 'timeout_ms' | 'trace';
 
 export const timeText = (ms: number): string => new Date(Math.min(ms, LAST_MS)).toISOString();
 export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;
@@ -97,6 +131,14 @@ export function isEntry(item: unknown): item is Question {
   return typeof (item as Question | null)?.id === 'string';
 }
 
+const isKeptChild = (item: unknown): item is KeptChild => isEntry(item) && isRunName((item as KeptChild).run);
+
+export function isQuestionTimeout(item: unknown): item is QuestionTimeout {
+  return (
+    isEntry(item) && Number.isSafeInteger((item as QuestionTimeout).ms) && (item as QuestionTimeout).ms >= 0
+  );
+}
+
 /** One version of a run. */
 export class StoredRun {
   private constructor(
@@ -104,8 +146,8 @@ export class StoredRun {
     readonly fields: RunFields,
     /** A client has stopped the run while it had a worker. */
     readonly isStopping: boolean,
-    /** False under the rules of 0.3, which treat `stay` like any unknown field. */
-    private readonly hasStayRules = true,
+    /** False under the rules of 0.3, which treat `stay` and the fields of retries like any unknown field. */
+    readonly hasStayRules = true,
     /** The members of the stored object, except for its body. Empty for a version that is not stored yet. */
     readonly meta: Readonly<Record<string, unknown>> = {},
   ) {}
@@ -196,6 +238,43 @@ export class StoredRun {
     return this.fields.items('children', isRunName);
   }
 
+  get setbacks(): readonly Setback[] {
+    return this.hasStayRules ? (this.fields.items('setbacks', isEntry) as readonly Setback[]) : [];
+  }
+
+  get keptChildren(): readonly KeptChild[] {
+    return this.hasStayRules ? this.fields.items('kept_children', isKeptChild) : [];
+  }
+
+  /** The names of the kept children that its handler has called, and that have not continued yet. */
+  get calledChildren(): readonly string[] {
+    return this.hasStayRules ? this.fields.items('called_children', isRunName) : [];
+  }
+
+  /** The questions that were open when it failed. */
+  get openQuestions(): readonly Question[] {
+    return this.fields.items('open_questions', isEntry);
+  }
+
+  /** It has finished, and keeps its results for a successor. */
+  get isKept(): boolean {
+    return this.hasStayRules && this.isFinished && this.value('kept') === true;
+  }
+
+  get successor(): string | undefined {
+    return this.hasStayRules && this.isFinished ? this.name('successor') : undefined;
+  }
+
+  /** The id of the first run of its chain. */
+  get firstId(): string {
+    return this.name('first_id') ?? this.id;
+  }
+
+  /** The position in its stream at which the events of a successor begin. */
+  get eventsEnd(): number {
+    return this.isFinished && this.fields.has('events_end') ? this.count('events_end') : Infinity;
+  }
+
   /** The number of its events when it last began to wait; 0 if its last `waiting` event marks that moment. */
   get lastWaitOffset(): number {
     const { offset } = Object(this.value('last_wait')) as { readonly offset?: unknown };
@@ -246,6 +325,7 @@ export class StoredRun {
   /** The next time at which the server must act on it; `Infinity` if there is none. */
   get alarmMs(): number {
     if (this.isFinished) return this.time('wake_at');
+    if (this.calledChildren.length > 0) return 0;
     const own = this.time(this.status === 'running' ? 'timeout_at' : this.isDelayed ? 'start_at' : 'wake_at');
     return [...this.sleeps, ...this.questions].reduce(
       (first, one) => Math.min(first, untilMs(one)),
@@ -283,7 +363,7 @@ export class StoredRun {
   }
 
   /** Returns a field that names an agent or a run. */
-  name(field: FixedField): string | undefined {
+  name(field: keyof RunChanges | FixedField): string | undefined {
     const name = this.value(field);
     return isRunName(name) ? name : undefined;
   }
@@ -299,6 +379,10 @@ export class StoredRun {
 
   with(changes: RunChanges, isStopping = this.isStopping): StoredRun {
     return new StoredRun(this.id, this.fields.with(changes), isStopping, this.hasStayRules);
+  }
+
+  renamed(id: string): StoredRun {
+    return new StoredRun(id, this.fields.with({ id }), false, this.hasStayRules);
   }
 
   without(name: keyof RunChanges): StoredRun {
@@ -319,7 +403,7 @@ export class StoredRun {
   }
 
   get tags(): Tags {
-    const { thread, status, events, listener } = this;
+    const { thread, status, events, listener, successor } = this;
     const [agent, parent] = [this.name('agent'), this.name('parent')];
     return {
       ...{ thread, status, events },
@@ -329,6 +413,8 @@ export class StoredRun {
       ...(this.fields.has('children') && { children: 'true' }),
       ...((this.isDelayed || this.isPaused) && { paused: this.isDelayed ? 'delay' : 'wait' }),
       ...(listener !== undefined && this.hasAsked && { listener }),
+      ...(this.isKept && { kept: 'true' }),
+      ...(successor !== undefined && { successor }),
       ...(this.isIdle && { idle_token: `${this.stay?.token ?? 0}` }),
     };
   }

@@ -6,8 +6,9 @@ import { readVersion } from '../query/matches';
 import type { ChangeRow } from '../rows/change-row';
 import { type HeadRow, readLabels } from '../rows/head-row';
 import { heldLease, type LeaseRow } from '../rows/lease-row';
-import { endFamily } from './children';
+import { endFamily, hasFailedParent, withKeptChildren } from './children';
 import { closeEvents, createEvents } from './events';
+import { storeFailure } from './failures';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
 import { fieldsAt } from './run-fields';
 import { resumed } from './stays';
@@ -171,7 +172,20 @@ export class Threads {
 
   /** Stores a run that has got its final status. */
   finish(run: StoredRun): StoredRun {
-    return this.windUp(this.save(run.withoutStay().with({ questions: [], wake_at: null })));
+    const ended = this.commit.hasBudget ? this.keepIfFailed(run) : run;
+    return this.windUp(this.save(ended.withoutStay().with({ questions: [], wake_at: null })));
+  }
+
+  /** Returns a finished run with the state that a successor needs, if a failure has ended it. */
+  private keepIfFailed(run: StoredRun): StoredRun {
+    const hasFailed = run.status === 'failed' || (run.status === 'stopped' && hasFailedParent(this, run));
+    if (!hasFailed) return run.without('kept');
+    storeFailure(this.commit, run);
+    return withKeptChildren(this, run).with({
+      kept: true,
+      events_end: this.commit.stream(run.events)?.tail,
+      ...(run.questions.length > 0 && { open_questions: run.questions }),
+    });
   }
 
   /** Does the work that follows the end of a run. Its alarm continues the part that exceeds the budget. */
@@ -206,10 +220,14 @@ export class Threads {
     this.finish(after(run, as, { error }).with({}, hasWorker));
   }
 
-  /** Closes the events of a finished run, and deletes its results. If some are left, it stays queued; returns `false` then. */
+  /**
+   * Closes the events of a finished run, and deletes its results, unless a successor has or may need them. If some are left
+   * to delete, it stays queued; returns `false` then.
+   */
   cleanUp(run: StoredRun): boolean {
-    closeEvents(this.commit, run);
-    const isClean = this.commit.deleteAll(resultsOf(run.key));
+    const isContinued = run.successor !== undefined;
+    if (!isContinued) closeEvents(this.commit, run);
+    const isClean = isContinued || run.isKept || this.commit.deleteAll(resultsOf(run.key));
     if (isClean) this.dequeue(run.thread, run.id);
     else this.setQueue(run.thread, {});
     return isClean;

@@ -1,7 +1,14 @@
 // A run waits without a worker for answers, sleeps and children. It continues when a sleep is over, a question has timed
 // out, all its questions are answered, or all its children have finished.
 import { parseExactJson, type WaitEnd, type WaitPoint } from '#contracts';
-import { type Question, type RunChanges, type StoredRun, timeText } from './stored-run';
+import {
+  isQuestionTimeout,
+  type Question,
+  type QuestionTimeout,
+  type RunChanges,
+  type StoredRun,
+  timeText,
+} from './stored-run';
 import { after } from './transitions';
 
 /** The delay of a wake while other children are unfinished. It grows until the run starts something new. */
@@ -23,10 +30,12 @@ export function withQuestions(run: StoredRun, point: WaitPoint, nowMs: number, e
   const answered = new Set(run.answers.map(({ id }) => id));
   const known = new Map([...run.unanswered, ...run.questions].map((one) => [one.id, one]));
   const questions: Question[] = [];
+  const timeouts: QuestionTimeout[] = [];
   for (const { id, dataJson, timeoutMs, ...repetition } of point.questions) {
     if (answered.has(id) || known.get(id)?.timed_out) continue;
     const until = timeoutMs === undefined ? undefined : timeText(nowMs + timeoutMs);
     questions.push(known.get(id) ?? { id, data: parseExactJson(dataJson), until, early, ...repetition });
+    if (timeoutMs !== undefined && !known.has(id) && run.hasStayRules) timeouts.push({ id, ms: timeoutMs });
     known.delete(id);
   }
   const isLater = point.questions.some(({ timeoutMs, name }) => (timeoutMs ?? name) !== undefined);
@@ -34,6 +43,13 @@ export function withQuestions(run: StoredRun, point: WaitPoint, nowMs: number, e
     questions,
     ...((known.size > 0 || run.fields.has('unanswered')) && { unanswered: [...known.values()] }),
     ...(isLater && { later_worker: true }),
+    // A successor starts them again.
+    ...(timeouts.length > 0 && {
+      question_timeouts: [
+        ...run.fields.items('question_timeouts', isQuestionTimeout).filter(({ id }) => !answered.has(id)),
+        ...timeouts,
+      ],
+    }),
   });
 }
 

@@ -24,6 +24,7 @@ import {
 import type { MeteredGroup, StoredObject } from './metered-group';
 import { claimRuns, reportRuns, sendRun, startRun } from './run-requests';
 import { rewind } from './rewind-commands';
+import { retryWideParent, RETRY_USES } from './heavy-retries';
 import { STAY_USES } from './heavy-stays';
 
 export type Use = (group: MeteredGroup, crowded: CrowdedState) => void;
@@ -50,6 +51,7 @@ const RUN_USES: Readonly<Record<RunAction['type'], Use>> = {
   stop: (group) => {
     for (const id of ['lead-widest', 'lead-large', 'lead-deep']) group.runs(RUNS_NS, { type: 'stop', id });
   },
+  retry: retryWideParent,
   terminate: (group) => {
     for (const thread of ['long', 'journal'])
       while (group.runs(RUNS_NS, { type: 'terminate', thread }).length === 0);
@@ -59,7 +61,7 @@ const RUN_USES: Readonly<Record<RunAction['type'], Use>> = {
 
 /** A new kind of command doesn't compile without a row. */
 export const HEAVY_USES: Readonly<Record<Command['kind'], Uses>> = {
-  runs: { ...RUN_USES, ...STAY_USES },
+  runs: { ...RUN_USES, ...STAY_USES, ...RETRY_USES },
   write: {
     'deletes queues': (group) => write(group, ['long', 'lead-widest', 'journal'].map(deletionOfQueue)),
     'finishes parents': (group) => {

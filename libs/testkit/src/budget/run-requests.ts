@@ -49,6 +49,12 @@ export function startRun(group: MeteredGroup, ns: string, given: Send): HeldRun 
   return held;
 }
 
+/** Returns the id of the successor. */
+export function retryRun(group: MeteredGroup, ns: string, id: string): string {
+  group.runs(ns, { type: 'retry', id });
+  return group.objects(ns, RUN_IDS.run + id)[0]?.body['successor'] as string;
+}
+
 /** Sends the same report for several runs in one request, and repeats those that are skipped. */
 export function reportRuns(group: MeteredGroup, runs: readonly HeldRun[], fields: Partial<RunReport>): void {
   for (let pending = runs; pending[0];) {

@@ -30,6 +30,7 @@ export function strandedRuns(group: MeteredGroup, ns: string): readonly string[]
     if (!(body['runs'] as string[]).some((id) => runs.has(id)))
       faults.push(`the queue of ${thread} has no run`);
   const keys = new Set(Array.from(unfinished.values(), ({ body }) => body['key']));
+  for (const { tags, body } of runs.values()) if (tags['kept']) keys.add(body['key']);
   // A direct write that finishes a run leaves its results to the next claim.
   for (const { body } of queues.values())
     for (const id of body['runs'] as string[]) keys.add(runs.get(id)?.body['key']);

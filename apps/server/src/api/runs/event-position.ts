@@ -57,15 +57,27 @@ export class EventPosition {
     return this.position === 0 ? STREAM_START : streamOffset(this.position, this.epoch);
   }
 
-  /** Returns the next events. Throws `compacted` if they may not follow those of the reader. */
-  ofPage({ data, epochs = [], incarnation, next, isAtEnd }: StreamPage): readonly NumberedEvent[] {
+  /** Whether the next events belong to a successor of the run. */
+  isBehind({ eventsEnd }: StoredRun): boolean {
+    return this.position >= eventsEnd;
+  }
+
+  /** Returns the next events of a run. Throws `compacted` if they may not follow those of the reader. */
+  ofPage(
+    { data, epochs = [], incarnation, next, isAtEnd }: StreamPage,
+    { eventsEnd }: StoredRun,
+  ): readonly NumberedEvent[] {
     const created = parseInt(incarnation, 10);
     const replacedFrom = epochs.find(({ epoch }, at) => at > 0 || epoch !== created)?.from ?? Infinity;
     const events = data.flatMap((messages) =>
-      this.read(messages, (position) => {
-        if (this.offset <= this.after && position > replacedFrom) throw eventsAreGone();
-        return epochAt({ epochs }, position);
-      }),
+      this.read(
+        messages,
+        (position) => {
+          if (this.offset <= this.after && position > replacedFrom) throw eventsAreGone();
+          return epochAt({ epochs }, position);
+        },
+        eventsEnd,
+      ),
     );
     if (isAtEnd && this.offset < this.after && (streamPlace(next)?.position ?? 0) >= replacedFrom)
       throw eventsAreGone();
@@ -88,9 +100,10 @@ export class EventPosition {
       : [];
   }
 
-  private read(messages: Uint8Array, epochOf: (position: number) => number): NumberedEvent[] {
+  private read(messages: Uint8Array, epochOf: (position: number) => number, end = Infinity): NumberedEvent[] {
     const events: NumberedEvent[] = [];
     for (const message of splitMessages(messages)) {
+      if (this.position >= end) break;
       this.offset += 1;
       this.position += message.length;
       this.epoch = epochOf(this.position);

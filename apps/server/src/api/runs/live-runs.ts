@@ -123,11 +123,9 @@ export class LiveRuns {
     for (let at = first; !stream.isDisconnected && following?.changes.isOver !== true;) {
       const page = await this.reads.events(access, at, position);
       if (!page && position.from !== STREAM_START && !at.run.isFinished) throw eventsAreGone();
-      const isAtEnd = page?.isAtEnd ?? true;
-      const events = [
-        ...(page ? position.ofPage(page) : []),
-        ...(isAtEnd && at.run.isFinished ? position.end(at.run) : []),
-      ];
+      const stored = page ? position.ofPage(page, at.run) : [];
+      const isAtEnd = (page?.isAtEnd ?? true) || position.isBehind(at.run);
+      const events = [...stored, ...(isAtEnd && at.run.isFinished ? position.end(at.run) : [])];
       if (events.length > 0) write(framesOf(events));
       if (isAtEnd && (at.run.isFinished || !following)) return;
       await stream.drained();

@@ -58,8 +58,9 @@ export class RunReads {
     if (!cursor.startsWith(RESULTS_START)) {
       const position = new EventPosition(cursor.slice(1));
       const page = await this.events(caller, at, position);
-      events = page ? position.ofPage(page).map(({ json }) => json) : [];
-      if (page?.isAtEnd === false) return journalJson({ events, next: `e${position.id}` });
+      events = page ? position.ofPage(page, at.run).map(({ json }) => json) : [];
+      if (page?.isAtEnd === false && !position.isBehind(at.run))
+        return journalJson({ events, next: `e${position.id}` });
     }
     const after = cursor.startsWith(RESULTS_START) ? cursor.slice(1) : undefined;
     const request = {

@@ -84,6 +84,22 @@ export class RunView {
   @ApiProperty({ type: String, nullable: true, example: null })
   retry_of!: string | null;
 
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: null,
+    description: 'The failed run that this one continues',
+  })
+  continues!: string | null;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: null,
+    description: 'The run that continues this one',
+  })
+  successor!: string | null;
+
   @ApiProperty({ type: String, nullable: true, example: null })
   agent!: string | null;
 
@@ -146,6 +162,8 @@ export function runJson(run: StoredRun, { capability }: Pick<Access, 'capability
     answers: stringifyExactJson(run.answers),
     worker: JSON.stringify(run.text('worker')),
     retry_of: run.fields.get('retry_of') ?? 'null',
+    continues: JSON.stringify(run.text('continues')),
+    successor: JSON.stringify(run.successor ?? null),
     agent: JSON.stringify(run.text('agent')),
     parent: JSON.stringify(run.text('parent')),
     metadata: run.fields.get('metadata') ?? 'null',

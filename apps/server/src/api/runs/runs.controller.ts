@@ -34,6 +34,17 @@ export const RUN_PATH: readonly Parameter[] = [
   { name: 'id', description: 'Id of the run, percent-encoded', example: 'message-1' },
 ];
 
+const SEND_ERRORS = [
+  'not_found',
+  'conflict',
+  'thread_busy',
+  'idempotency_key_reused',
+  'overloaded',
+  'not_ready',
+  'storage_full',
+  'quota_exceeded',
+] as const;
+
 class TerminatedView {
   @ApiProperty({
     type: 'integer',
@@ -62,16 +73,7 @@ export class RunsController {
     summary: 'Send a run to a thread',
     response: RunView,
     headers: IDEMPOTENCY_HEADERS,
-    errors: [
-      'not_found',
-      'conflict',
-      'thread_busy',
-      'idempotency_key_reused',
-      'overloaded',
-      'not_ready',
-      'storage_full',
-      'quota_exceeded',
-    ],
+    errors: SEND_ERRORS,
   })
   async send(request: HttpRequest<SendRunDto>, reply: FastifyReply): Promise<void> {
     const { body } = request;
@@ -170,6 +172,22 @@ export class RunsController {
   })
   async stop(request: HttpRequest, reply: FastifyReply): Promise<void> {
     sendRun(reply, await this.commit(reply, { type: 'stop', id: runIdOf(request) }));
+  }
+
+  @Route('POST /v1/:ns/runs/:id/retry', {
+    capability: 'PUT',
+    metric: 'run_retry',
+    body: NoParameters,
+    emptyBody: {},
+    query: NoParameters,
+    summary: 'Return the run that continues a failed one, and send it if there is none',
+    path: RUN_PATH,
+    response: RunView,
+    headers: IDEMPOTENCY_HEADERS,
+    errors: SEND_ERRORS,
+  })
+  async retry(request: HttpRequest, reply: FastifyReply): Promise<void> {
+    sendRun(reply, await this.commit(reply, { type: 'retry', id: runIdOf(request) }));
   }
 
   @Route('POST /v1/:ns/runs/terminate', {

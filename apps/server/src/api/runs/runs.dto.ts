@@ -108,7 +108,9 @@ export class SendRunDto extends IntersectionType(ThreadDto, NewRunDto) {
   })
   retention_seconds?: number | null;
 
-  @OptionalField(RUN_NAME, { description: 'A finished run whose idempotency keys this one gets' })
+  @OptionalField(RUN_NAME, {
+    description: 'A finished run whose idempotency keys this one gets, and by default its agent and metadata',
+  })
   retry_of?: string | null;
 }
 

@@ -111,8 +111,14 @@ class ClaimedRunView extends JournalView {
   @ApiProperty({ type: RunView })
   run!: RunView;
 
-  @ApiProperty({ example: '4f1c…', description: 'A random name of the run, which is never used again' })
+  @ApiProperty({ example: '4f1c…', description: 'A random name of the run, which only its successors share' })
   key!: string;
+
+  @ApiProperty({
+    example: 'message-1',
+    description: 'The id of the first run that this one continues, or its own',
+  })
+  first_id!: string;
 
   @ApiProperty({ example: '4f1c…', description: 'The idempotency keys of effects are derived from it' })
   once_key!: string;
@@ -334,9 +340,9 @@ export class WorkersController {
     const later = (): string => journalJson({ next: JOURNAL_START });
     let journal = journalJson({});
     // The run has started, so its worker must get it even if this read fails.
-    if (restart || run.hasAsked || run.fields.has('paused') || run.fields.has('last_wait'))
+    if (restart || run.hasAsked || ['paused', 'last_wait', 'continues'].some((name) => run.fields.has(name)))
       journal = hasRoom ? await this.reads.journal(caller, { run, seq }).catch(later) : later();
-    const keys = `"key":"${run.key}","once_key":${JSON.stringify(run.onceKey)}`;
+    const keys = `"key":"${run.key}","once_key":${JSON.stringify(run.onceKey)},"first_id":${JSON.stringify(run.firstId)}`;
     const past = `"unanswered":${stringifyExactJson(run.unanswered)},"last_wait":${run.fields.get('last_wait') ?? 'null'}`;
     const trace = JSON.stringify(run.text('trace'));
     const isListening = run.listener !== undefined && run.stay?.token === lease.token;

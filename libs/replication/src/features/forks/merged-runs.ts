@@ -14,10 +14,16 @@ export class MergedRuns {
   readonly resultsToRestore: string[] = [];
   private readonly keptKeys = new Set<string>();
   private readonly takenKeys = new Set<string>();
+  private readonly contestedFailures = new Set<string>();
 
   /** Both sides have changed an object. */
   resolved(takesTheirs: boolean, ours: Version, theirs: Version): void {
-    if (takesTheirs) this.resultsToRestore.push(...keysOf(theirs).map(resultsOf));
+    // The origin may have started a later run, so the fork's failure must not permit a retry.
+    const thread = (ours.tags ?? theirs.tags)?.['thread'];
+    if (thread !== undefined) this.contestedFailures.add(RUN_IDS.failure + thread);
+    // A successor that only the origin has still needs the results.
+    const isContinued = ours.tags?.['successor'] !== undefined && theirs.tags?.['successor'] === undefined;
+    if (takesTheirs && !isContinued) this.resultsToRestore.push(...keysOf(theirs).map(resultsOf));
     else for (const key of [ours, theirs].flatMap(keysOf)) this.keptKeys.add(key);
   }
 
@@ -32,8 +38,9 @@ export class MergedRuns {
     for (const key of keysOf(theirs)) this.takenKeys.add(key);
   }
 
-  /** Whether an object is the result of a run that the origin keeps. */
+  /** Whether an object is the result of a run that the origin keeps, or the failure of a thread with a conflict. */
   ignores(id: string): boolean {
+    if (this.contestedFailures.has(id)) return true;
     return id.startsWith(RUN_IDS.result) && this.keptKeys.has(id.split('/')[2] ?? '');
   }
 

@@ -76,6 +76,9 @@ const LABELS_BYTES = ESCAPED * (LIMITS.typeBytes + 2 * LIMITS.tags * LIMITS.tagB
 
 /** Returns an upper limit for the growth by a command, in any state. */
 export function maxGrowth(command: GrowingCommand, commandBytes: number): Usage {
+  // A successor is a copy of a stored run. It also needs a queue, and a result that names it.
+  if (command.kind === 'runs' && command.action.type === 'retry')
+    return { objects: 3, bytes: 2 * LIMITS.writeBytes, streams: 0 };
   const growth = { objects: 0, bytes: ESCAPED * commandBytes, streams: 0 };
   for (const operation of operationsOf(command)) {
     growth.bytes += OWN_FIELDS_BYTES;
