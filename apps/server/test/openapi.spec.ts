@@ -174,6 +174,8 @@ describe('the OpenAPI document', () => {
       'POST /v1/{ns}/calls',
       'POST /v1/{ns}/import',
       'POST /v1/{ns}/runs/{id}/retry',
+      'POST /v1/{ns}/runs/news',
+      'GET /v1/{ns}/runs-summary',
       'POST /v1/{ns}/watch',
       'POST /v1/watch',
       ...['events', 'journal'].map((path) => `GET /v1/{ns}/runs/{id}/${path}`),

@@ -116,7 +116,7 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
     ['DELETE', '/streams/t'],
   ],
 };
-const READS = ['POST /get', 'POST /query', 'POST /search', 'POST /watch'];
+const READS = ['POST /get', 'POST /query', 'POST /runs/news', 'POST /search', 'POST /watch'];
 /** A report has a sequence number instead; see runs.spec.ts. */
 const NUMBERED = ['POST /runs/reports'];
 const HEADERS = ['etag', 'location', 'stream-next-offset', 'x-commit-seq'];
