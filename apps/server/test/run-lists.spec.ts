@@ -94,7 +94,7 @@ it('counts runs, and puts the oldest backlog before the most failures', async ()
   const due = (await tenant('c').send('due', { agent: 'chat' })).json<Listed>();
   const none = { queued: 0, running: 0, waiting: 0, paused: 0, failed: 0 };
   expect(await summary(pool, '?limit=2')).toEqual({
-    counts: { queued: 1, running: 0, waiting: 1, paused: 1, done: 0, stopped: 0, failed: 2 },
+    counts: { queued: 1, running: 0, waiting: 1, paused: 1, done: 0, stopped: 0, failed: 2, retried: 0 },
     agents: [
       {
         ...none,
@@ -109,6 +109,8 @@ it('counts runs, and puts the oldest backlog before the most failures', async ()
     more_agents: 1,
   });
   expect(await summary(tenant('b'))).toMatchObject({ counts: { failed: 0, waiting: 1, paused: 1 } });
+  await tenant('a').call('POST', 'runs/one/retry');
+  expect(await summary(tenant('a'))).toMatchObject({ counts: { failed: 1, retried: 1, queued: 1 } });
 });
 
 it('follows forks, moves, deletions, expiry and removals', async () => {

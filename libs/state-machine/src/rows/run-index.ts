@@ -1,7 +1,15 @@
 // The index of runs: tables that span all namespaces of a group, so that no claim and no list reads idle tenants. Their
 // rows follow from heads and leases alone. Moves, forks, erasures and removals therefore need no code for them.
 import { ByteReader, ByteWriter, decodeUtf8, encodeUtf8, readOrdered, writeOrdered } from '#codec';
-import { RUN_IDS, RUN_STATES, RUN_TYPES, type RunState, type Tags } from '#contracts';
+import {
+  RUN_IDS,
+  RUN_STATES,
+  RUN_STATUSES,
+  RUN_TYPES,
+  type RunState,
+  type RunStatus,
+  type Tags,
+} from '#contracts';
 import { NO_VALUE, Table } from '../store/format';
 import { equalBytes, keyString } from '../store/key-map';
 import { headKey, leaseKey } from '../store/keys';
@@ -48,8 +56,8 @@ export function readFreeQueueKey(key: Uint8Array): FreeQueueKey {
 }
 
 /** The beginning of the keys of the runs with a status, which continue with the time of their last change. */
-export function runTimesPrefix(state: RunState): Uint8Array {
-  return Uint8Array.of(Table.runTimes, RUN_STATES.indexOf(state));
+export function runTimesPrefix(status: RunStatus): Uint8Array {
+  return Uint8Array.of(Table.runTimes, RUN_STATES.indexOf(status));
 }
 
 export function runCountKey(state: RunState, ns: number, agent: string): Uint8Array {
@@ -163,8 +171,8 @@ function entryOfQueue(ns: number, id: Uint8Array, head: HeadRow, agent: string):
 
 /** The key has no text, because the cursors of lists contain it. */
 function entryOfRun(ns: number, id: Uint8Array, head: HeadRow, tags: Tags): Entry | undefined {
-  const { agent = NO_AGENT, paused } = tags;
-  const status = RUN_STATES.find((state) => state === tags['status'] && state !== 'paused');
+  const { agent = NO_AGENT } = tags;
+  const status = RUN_STATUSES.find((one) => one === tags['status']);
   if (status === undefined) return undefined;
   const key = new ByteWriter(22);
   key.raw(runTimesPrefix(status));
@@ -175,8 +183,16 @@ function entryOfRun(ns: number, id: Uint8Array, head: HeadRow, tags: Tags): Entr
   const value = new ByteWriter(2 + agent.length + id.length);
   value.string(agent);
   value.copy(id, RUN_PREFIX.length, id.length);
-  const state = status === 'queued' && paused !== undefined ? 'paused' : status;
-  return { key: key.finish(), value: value.finish(), countKey: runCountKey(state, ns, agent) };
+  return {
+    key: key.finish(),
+    value: value.finish(),
+    countKey: runCountKey(stateOf(status, tags), ns, agent),
+  };
+}
+
+function stateOf(status: RunStatus, { paused, successor }: Tags): RunState {
+  if (status === 'queued' && paused !== undefined) return 'paused';
+  return status === 'failed' && successor !== undefined ? 'retried' : status;
 }
 
 function isSameKey(left: Uint8Array | undefined, right: Uint8Array | undefined): boolean {

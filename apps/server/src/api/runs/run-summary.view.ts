@@ -33,6 +33,9 @@ class CountsView extends OpenCountsView {
 
   @ApiProperty(COUNT)
   stopped!: number;
+
+  @ApiProperty({ ...COUNT, description: 'Failed runs that have a successor; not part of failed' })
+  retried!: number;
 }
 
 class AgentRunsView extends OpenCountsView {

@@ -32,7 +32,7 @@ export async function summarizeRuns(
   const agents = new Map<string, AgentRuns>();
   const add = ({ ns, agent, state, count, dueMs }: RunCount): void => {
     counts[state] += count;
-    if (state === 'done' || state === 'stopped') return;
+    if (state === 'done' || state === 'stopped' || state === 'retried') return;
     const key = JSON.stringify([ns, agent]);
     const runs = agents.get(key) ?? { ns, agent, counts: noCounts() };
     agents.set(key, runs);
