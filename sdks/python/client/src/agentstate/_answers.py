@@ -91,6 +91,8 @@ class Request(NamedTuple):
     """Called when an attempt is abandoned. Its node may still execute it."""
     abort: Wait | None = None
     """Lets another thread end a blocking request. It then raises the ``CancelledError`` of ``concurrent.futures``."""
+    on_failure: Callable[[Exception], object] | None = None
+    """Called with the error of each attempt that is retried after a delay."""
 
 
 class Answer(NamedTuple):

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import math
 import os
+from collections import OrderedDict
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cache, lru_cache
@@ -54,6 +56,7 @@ _DIFFERENCES: TypeAdapter[list[Difference]] = TypeAdapter(list[Difference])
 # Additional time for the response to a fork, merge or rewind, which may wait for others and copy much data.
 _COPY_SECONDS = 300.0
 _REQUEST_OPTIONS = frozenset({"at", "at_seq", "idempotency_key", "min_seq", "request_id"})
+_SESSION_NAMESPACES = 10_000
 DEFAULT_TTL_SECONDS = 30.0
 ERASURE_POLL_SECONDS = 0.5
 
@@ -78,10 +81,13 @@ class Call(Generic[Result]):
 
 
 class Positions:
-    """The newest commit position that a session has seen in each namespace, which its reads reflect at least."""
+    """The newest commit position that a session has seen in each namespace, which its reads reflect at least.
+
+    It drops the namespaces that were used longest ago. The next read of one is linearizable, so it misses nothing.
+    """
 
     def __init__(self) -> None:
-        self._positions: dict[str, int] = {}
+        self._positions = OrderedDict[str, int]()
 
     def get(self, ns: str) -> int | None:
         """Returns the newest position, or ``None`` if there is none."""
@@ -91,6 +97,10 @@ class Positions:
         """Records a position unless a newer one is known."""
         if position is not None and position > self._positions.get(ns, 0):
             self._positions[ns] = position
+        with suppress(KeyError):
+            self._positions.move_to_end(ns)
+        if len(self._positions) > _SESSION_NAMESPACES:
+            self._positions.popitem(last=False)
 
 
 def put(ns: str, object: PutObject | Mapping[str, Any], options: WriteOptions) -> Call[StoredObject]:

@@ -15,6 +15,7 @@ from ._concurrency.runtimes import result_of
 from ._concurrency.threads import THREADS, Threads
 from ._concurrency.waiters import AsyncWaiter, Waiter
 from ._concurrency.write_order import Turn, WriteOrder
+from ._frameworks.namespace_scope import NamespaceScope
 from ._frameworks.sections import Section, SectionTimeoutError
 from ._frameworks.turn_saver import TurnSaver
 from ._frameworks.wrappers import wrap_in_sections
@@ -31,6 +32,7 @@ from .runs.context import current_run
 
 __all__ = [
     "AsyncWaiter",
+    "NamespaceScope",
     "PerProcess",
     "Section",
     "SectionTimeoutError",

@@ -546,7 +546,10 @@ class AsyncClient:
         return AsyncStream(self._transport, ns, id, lease)
 
     def runs(self, ns: str, *, retention_seconds: int = 7 * 86_400) -> AsyncRuns:
-        """Returns the runs of a namespace. Those that it sends expire ``retention_seconds`` after their end."""
+        """Returns the runs of a namespace. Those that it sends expire ``retention_seconds`` after their end.
+
+        A pattern, such as ``t/eu/*``, has ``serve`` and ``list`` for all matching namespaces.
+        """
         return AsyncRuns(self._transport, self.namespace(ns), retention_seconds)
 
     async def lease(self, ns: str, key: str, **options: Unpack[LeaseOptions]) -> AsyncLease:

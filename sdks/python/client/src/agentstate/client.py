@@ -532,7 +532,10 @@ class Client:
         return Stream(self._transport, ns, id, lease)
 
     def runs(self, ns: str, *, retention_seconds: int = 7 * 86_400) -> Runs:
-        """Returns the runs of a namespace. Those that it sends expire ``retention_seconds`` after their end."""
+        """Returns the runs of a namespace. Those that it sends expire ``retention_seconds`` after their end.
+
+        A pattern, such as ``t/eu/*``, has ``serve`` and ``list`` for all matching namespaces.
+        """
         return Runs(self._transport, self.namespace(ns), retention_seconds)
 
     def lease(self, ns: str, key: str, **options: Unpack[LeaseOptions]) -> Lease:

@@ -7,7 +7,7 @@ import random
 import threading
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, timezone
 from types import TracebackType
@@ -31,6 +31,8 @@ _RENEWALS_PER_TTL = 3
 # An endpoint gets a fifth of the TTL for a renewal, so that the next one still has time.
 _ATTEMPTS_PER_TTL = 5
 _RETRY_SECONDS = 0.25
+# The share of its remaining time for which a lease can wait behind the renewals of other leases.
+_RENEWAL_PATIENCE = 0.25
 # Longest delay between two attempts to acquire a held lease, whose holder may release it early.
 _POLL_SECONDS = 1.0
 
@@ -48,6 +50,8 @@ class _Held:
         self.is_released = False
         self.on_end: Callable[[], object] = lambda: None
         """Called in any thread, after the loss or the release."""
+        self.around_renewal: Callable[[float], AbstractAsyncContextManager[object]] = nullcontext
+        """May delay a renewal by the given seconds."""
         self._process = current_process()
 
     @property
@@ -140,13 +144,15 @@ class _LeaseView:
 
     async def _renew_once(self) -> None:
         """Tries each endpoint once, and ends before the lease does. The loop of the caller retries it."""
-        held, sent = self._held, time.monotonic()
+        held = self._held
         if held.remaining() <= 0:
             held.expire()
         else:
             try:
                 call = _calls.renew(self._ns, held.record, self._ttl)
-                response = await result_of(self._transport.send(call.request._replace(urgency=held.urgency())))
+                async with held.around_renewal(held.remaining() * _RENEWAL_PATIENCE):
+                    sent = time.monotonic()
+                    response = await result_of(self._transport.send(call.request._replace(urgency=held.urgency())))
                 held.renewed(call.parse(response), sent)
             except Exception as error:  # A token function can raise any error.
                 held.renewal_failed(error)

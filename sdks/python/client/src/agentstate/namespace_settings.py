@@ -40,6 +40,8 @@ class NamespaceSettings(TypedDict, total=False):
     """With ``lease``, the leader serves reads without a round trip, and relies on clocks."""
     runs: Literal["open", "protected"] | None
     """With ``protected``, only their routes change runs."""
+    max_running: int | None
+    """The most runs that are ``running`` at once, across all workers. Default: no limit."""
     max_qps: int | None
     """The requests per second that each node accepts."""
     max_bytes: int | None
@@ -87,6 +89,8 @@ class StoredSettings(WireModel):
     """With ``lease``, the leader serves reads without a round trip, and relies on clocks."""
     runs: str | None = None
     """With ``protected``, only their routes change runs."""
+    max_running: int | None = None
+    """The most runs that are ``running`` at once, across all workers."""
     max_qps: int | None = None
     """The requests per second that each node accepts."""
     max_bytes: int | None = None

@@ -225,7 +225,7 @@ class ServeOptions(TypedDict, total=False):
     """Options of ``serve``."""
 
     agent: str | None
-    """Serves the runs of this agent. Default: those without an agent."""
+    """Serves the runs of this agent. Default: those without an agent. Excludes a mapping of handlers."""
     timeout_seconds: float | None
     """A run fails after this much time as ``running``, or after its own limit if that is lower. Default: none."""
     drain_seconds: float
@@ -244,7 +244,9 @@ class ServeOptions(TypedDict, total=False):
     owner: str
     """The name of the worker. Default: the name of the host and the process id."""
     on_error: Callable[[BaseException, Union[str, None]], None]
-    """Receives the errors of handlers and requests, with the ids of their runs. Default: logs those of runs."""
+    """Receives the errors of handlers and requests, with the ids of their runs. Default: logs those of runs.
+
+    Failed claims, watches and requests for news are logged in any case."""
 
 
 class WatchOptions(FilterOptions, total=False):

@@ -49,4 +49,4 @@ class TurnSaver:
                         await self._save()
                 except Exception as error:
                     problem = "its unfinished turn was not saved, so a stop can omit it"
-                    _LOG.warning("run %r: %s: %r", section.run.id, problem, error)
+                    _LOG.warning("run %r in %r: %s: %r", section.run.id, section.run.namespace, problem, error)

@@ -15,7 +15,7 @@ from .._carriers.direct_stream import DirectStream
 from .._carriers.open_streams import Opened
 from .._concurrency.signals import raise_if_from_signal
 from .._concurrency.waits import Wait
-from ..errors import AgentStateError, ApiError, ConnectionError, TimeoutError
+from ..errors import AgentStateError, ApiError, ConnectionError, RegionNotAllowedError, TimeoutError
 from ..options import Settings
 from .attempts import Attempts
 from .endpoint_pool import Destination, EndpointPool
@@ -67,7 +67,10 @@ class Retries:
             self._record_failure((endpoint := attempts.endpoint()).url, failure)
         while True:
             if failure is not None:
-                for pause in attempts.pauses(endpoint, failure, self._outage):
+                pauses = attempts.pauses(endpoint, failure, self._outage)
+                if request.on_failure and not isinstance(failure, RegionNotAllowedError):
+                    request.on_failure(failure)
+                for pause in pauses:
                     await self._carrier.runtime.sleep(pause)
             # A token function may have renewed the token since the last attempt.
             headers = self._headers(request, await self.tokens.get(may_retry=request.urgency is None))

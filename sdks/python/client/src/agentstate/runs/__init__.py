@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import builtins
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
+from datetime import datetime
 from typing import Any, Literal, get_args
 
 from typing_extensions import Unpack
@@ -16,20 +17,29 @@ from .._concurrency.write_order import turn_of
 from .._transport import AsyncTransport, Transport
 from ..errors import MAX_SECONDS, ConfigurationError
 from ..options import ChildOptions, ServeOptions
-from ._routes import Routes
+from ._routes import Routes, needs_namespace
 from ._run import Run, RunEvent, RunStatus, checked_name, child_fields, seconds_from_now
 from ._worker import Worker
 from .context import AsyncRunContext, RunContext
 
 _IfBusy = Literal["queue", "reject", "interrupt"]
+_AsyncHandler = Callable[[AsyncRunContext], Awaitable[Any]]
+_Handler = Callable[[RunContext], Any]
 
 
 class _Runs:
     def __init__(self, transport: Transport | AsyncTransport, ns: Any, retention_seconds: int) -> None:
         if type(retention_seconds) is not int or not 1 <= retention_seconds <= MAX_SECONDS:
             raise ConfigurationError(f"retention_seconds is {retention_seconds!r}; use 1 second to 100 years")
-        self._routes = Routes(transport, ns)
+        self._any_routes = Routes(transport, ns)
+        """Those of a namespace or of a pattern."""
         self._retention = retention_seconds
+
+    @property
+    def _routes(self) -> Routes:
+        if self._any_routes.is_pattern:
+            raise needs_namespace(self._any_routes.ns.name, "this call")
+        return self._any_routes
 
     async def _send(
         self,
@@ -57,7 +67,10 @@ class _Runs:
 
 
 class AsyncRuns(_Runs):
-    """The runs of a namespace. Created by ``client.runs(ns)``. A call with an unknown id raises ``NotFoundError``."""
+    """The runs of a namespace. Created by ``client.runs(ns)``. A call with an unknown id raises ``NotFoundError``.
+
+    The runs of a pattern, such as ``t/eu/*``, have only ``serve`` and ``list``.
+    """
 
     async def send(
         self,
@@ -91,10 +104,17 @@ class AsyncRuns(_Runs):
         status: RunStatus | None = None,
         agent: str | None = None,
         parent: str | None = None,
+        since: datetime | str | None = None,
+        until: datetime | str | None = None,
         limit: int | None = None,
     ) -> builtins.list[Run]:
-        """Returns the matching runs in the order of sending. A ``limit`` selects those that changed last."""
-        return [*await self._routes.list({"thread": thread, "agent": agent, "parent": parent}, status, limit)]
+        """Returns the matching runs in the order of sending. A ``limit`` selects those that changed last.
+
+        ``since`` and ``until`` select by the time of the last change: from ``since`` on, and before ``until``. Each is
+        a ``datetime`` with a time zone, or an RFC 3339 string. A pattern takes neither ``thread`` nor ``parent``.
+        """
+        names = {"thread": thread, "agent": agent, "parent": parent}
+        return [*await self._any_routes.list(names, status, {"since": since, "until": until}, limit)]
 
     async def wait(self, id: str, *, timeout_seconds: float | None = None) -> Run:
         """Returns a run when it is waiting or finished. Raises ``WaitTimeoutError`` if the time ends first."""
@@ -115,6 +135,13 @@ class AsyncRuns(_Runs):
         """Stops an unfinished run. A running one keeps that status until its worker has ended the handler."""
         return await self._routes.stop(id)
 
+    async def retry(self, id: str) -> Run:
+        """Returns the run that continues a failed one after its stored steps, and sends it if there is none yet.
+
+        Raises ``ConflictError`` if the run has another status, or if continuing it could repeat an effect.
+        """
+        return await self._routes.retry(id)
+
     async def terminate(self, thread: str) -> None:
         """Stops all runs of a thread at once. Call it before you delete or erase the thread.
 
@@ -124,20 +151,26 @@ class AsyncRuns(_Runs):
 
     async def serve(
         self,
-        handler: Callable[[AsyncRunContext], Awaitable[Any]],
+        handler: _AsyncHandler | Mapping[str, _AsyncHandler] | Mapping[str | None, _AsyncHandler],
         *,
         concurrency: int = 1,
         **options: Unpack[ServeOptions],
     ) -> None:
         """Calls the handler for ``concurrency`` runs at a time. Its JSON result becomes the run's ``output``.
 
+        A mapping has a handler for each agent, and ``None`` stands for the runs without one. With a pattern, the worker
+        serves all matching namespaces in turns, and ``run.namespace`` names that of a run. All share the concurrency.
+
         Cancel the call to stop the worker. After their running effects, it cancels its handlers, and others continue.
         """
-        await Worker(self._routes, handler, concurrency, options).serve()
+        await Worker(self._any_routes, handler, concurrency, options).serve()
 
 
 class Runs(_Runs):
-    """The runs of a namespace. Created by ``client.runs(ns)``. A call with an unknown id raises ``NotFoundError``."""
+    """The runs of a namespace. Created by ``client.runs(ns)``. A call with an unknown id raises ``NotFoundError``.
+
+    The runs of a pattern, such as ``t/eu/*``, have only ``serve`` and ``list``.
+    """
 
     def send(
         self,
@@ -164,10 +197,13 @@ class Runs(_Runs):
         status: RunStatus | None = None,
         agent: str | None = None,
         parent: str | None = None,
+        since: datetime | str | None = None,
+        until: datetime | str | None = None,
         limit: int | None = None,
     ) -> builtins.list[Run]:
         """Like ``AsyncRuns.list``."""
-        return [*complete(self._routes.list({"thread": thread, "agent": agent, "parent": parent}, status, limit))]
+        names = {"thread": thread, "agent": agent, "parent": parent}
+        return [*complete(self._any_routes.list(names, status, {"since": since, "until": until}, limit))]
 
     def wait(self, id: str, *, timeout_seconds: float | None = None) -> Run:
         """Like ``AsyncRuns.wait``."""
@@ -191,13 +227,17 @@ class Runs(_Runs):
         """Like ``AsyncRuns.stop``."""
         return complete(self._routes.stop(id))
 
+    def retry(self, id: str) -> Run:
+        """Like ``AsyncRuns.retry``."""
+        return complete(self._routes.retry(id))
+
     def terminate(self, thread: str) -> None:
         """Like ``AsyncRuns.terminate``."""
         complete(self._routes.terminate(thread))
 
     def serve(
         self,
-        handler: Callable[[RunContext], Any],
+        handler: _Handler | Mapping[str, _Handler] | Mapping[str | None, _Handler],
         *,
         concurrency: int = 1,
         stop: threading.Event | None = None,
@@ -205,6 +245,8 @@ class Runs(_Runs):
     ) -> None:
         """Calls the handler for ``concurrency`` runs at a time, each in a thread. Its result is the run's ``output``.
 
+        It takes a mapping of handlers and serves a pattern like ``AsyncRuns.serve``.
+
         Set ``stop`` or press Ctrl-C to stop the worker. After their running effects, it interrupts its handlers.
         """
-        complete(Worker(self._routes, handler, concurrency, options).serve((stop or threading.Event()).is_set))
+        complete(Worker(self._any_routes, handler, concurrency, options).serve((stop or threading.Event()).is_set))

@@ -41,9 +41,11 @@ _LATE_CALLS = 1_000
 
 
 class WorkerParts(NamedTuple):
-    """The things that the attempts of a worker share."""
+    """The things that the attempts of a worker share. Each namespace has its own outbox."""
 
     outbox: Outbox
+    pattern: str | None
+    """``None`` in the worker of a single namespace."""
     slots: Slots
     settings: DriverSettings
     listen: Callable[[], None]
@@ -59,6 +61,7 @@ class Attempt:
         overtaken = OvertakenResults()
         self.claimed = claimed
         self.routes = outbox.routes
+        self.pattern = worker.pattern
         self.lock = outbox.lock
         self.driver = Driver(claimed, outbox, settings, self._perform)
         self.callers = Callers(self.driver)
@@ -79,7 +82,7 @@ class Attempt:
         self.waits = Waits(self.parts, worker.listen)
         self.unawaited: dict[object, str] = {}
         """The calls that have had no effect yet, with their descriptions."""
-        self._stay = Stay(self.parts, self.waits, worker.slots)
+        self._stay = Stay(self.parts, self.waits, worker.slots, outbox.timers)
         self.effects = Effects(self.parts, overtaken, self._stay.publish_questions)
         self._claims_ended = worker.claims_ended
         self._late_calls = 0
@@ -248,7 +251,7 @@ class Attempt:
     def warn(self, text: str) -> None:
         if text not in self._warnings:
             self._warnings.add(text)
-            LOG.warning("run %r: %s", self.claimed.run.id, text)
+            LOG.warning("run %r in %r: %s", self.claimed.run.id, self.claimed.run.namespace, text)
 
     def _perform(self, action: Action) -> None:
         match action:

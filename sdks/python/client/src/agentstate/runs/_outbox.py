@@ -1,20 +1,20 @@
-"""Sends the events, results and ends of all runs of a worker in shared requests.
+"""Sends the events, results and ends of a worker's runs in one namespace in shared requests.
 
-Any thread can add items, also with ``AsyncClient``. One lock protects the outbox and the reports of all its attempts.
+Any thread can add items, also with ``AsyncClient``. One lock protects all outboxes of a worker and their reports.
 """
 
 from __future__ import annotations
 
-import asyncio
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from typing import Any, Literal
 
 from .._calls import json_of
 from .._retries.attempts import backoff, is_transient
 from ..errors import ApiError, api_error
+from ._gate import Gate
 from ._jobs import Flag, Job, Timers
 from ._routes import ClaimedRun, Routes
 
@@ -72,6 +72,8 @@ class Reports:
         self.together = outbox.together
         self.refusals: list[Exception] = []
         self.is_urgent = False
+        self.is_held_back = False
+        """The last accepted report has left the run idle, because its namespace has reached ``max_running``."""
         self.suspects = 0
         """The number of the next items that are sent one by one, to find the one that the server has refused."""
         self.failure: Exception | None = None
@@ -187,7 +189,8 @@ class Reports:
     def sent_bytes(self) -> int:
         return sum(item.size for item in self._sent)
 
-    def accepted(self, is_stopping: bool) -> None:
+    def accepted(self, is_stopping: bool, is_held_back: bool) -> None:
+        self.is_held_back = is_held_back
         self._seq += 1
         for item in self._returned():
             item.settle(None)
@@ -245,12 +248,13 @@ class Reports:
 
 
 class Outbox:
-    def __init__(self, routes: Routes, ending: Flag) -> None:
-        """After ``ending`` is set, a failed request is not repeated."""
+    def __init__(self, routes: Routes, ending: Flag, lock: threading.RLock, timers: Timers, gate: Gate | None) -> None:
+        """After ``ending`` is set, a failed request is not repeated. The outboxes of a pool share a gate."""
         self.routes = routes
-        self.lock = threading.RLock()
+        self.lock = lock
         self._ending = ending
-        self.timers = Timers(asyncio.get_running_loop() if routes.is_async else None)
+        self.timers = timers
+        self._gate = gate
         self._pending: dict[Reports, None] = {}
         """The attempts with items that are not sent yet, in the order of their turns."""
         self._requests = 0
@@ -318,7 +322,8 @@ class Outbox:
         async def send() -> None:
             nonlocal is_sent
             try:
-                outcome: Sequence[dict[str, Any]] | Exception = await self._deliver(taken)
+                async with self._gate.place() if self._gate else nullcontext():
+                    outcome: Sequence[dict[str, Any]] | Exception = await self._deliver(taken)
             except Exception as error:
                 outcome = error
             is_sent = True
@@ -350,7 +355,7 @@ class Outbox:
                 if isinstance(outcome, Exception):
                     reports.refused(outcome, len(senders) == 1)
                 elif outcome[at]["status"] == 200:
-                    reports.accepted(outcome[at].get("stopping", False))
+                    reports.accepted(outcome[at].get("stopping", False), outcome[at].get("held_back", False))
                 else:
                     reports.refused(api_error(outcome[at]), True)
                 if reports.is_ready:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import json
 import math
 import time
-from collections.abc import AsyncGenerator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from datetime import datetime
 from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
@@ -21,11 +22,13 @@ from ..lease import AsyncLease, Lease, claimed_lease
 from ..models import LeaseRecord
 from ..options import Retry
 from ..watch._event_stream import EventStreamParser
-from ._run import STATUSES, Run, RunEvent, checked_name
+from ._run import STATUSES, Run, RunEvent, checked_name, checked_time
 from ._trace import trace_headers
 
 # Shorter than the idle timeout of most proxies.
 _WAIT_SECONDS = 50
+# A request names the namespaces that the worker had at its start, so it must not last long.
+_NEWS_WAIT_SECONDS = 5
 # A node sends a comment after 10 seconds without events.
 _SILENCE_SECONDS = 20.0
 _MAX_RECONNECT_DELAY = 10.0
@@ -73,39 +76,63 @@ class Routes:
         """``ns`` is a ``Namespace`` or an ``AsyncNamespace``."""
         self.transport = transport
         self.ns = ns
+        self.is_pattern: bool = ns.name.endswith("*")
         self.is_async = isinstance(transport, AsyncTransport)
         self.reconnects = Retry(base_delay=transport.settings.retry.base_delay, max_delay=_MAX_RECONNECT_DELAY)
         # Paths below `/v1/stream/` belong to streams.
         self._root = f"{'/v1/%73tream' if ns.name == 'stream' else ns_path(ns.name)}/runs"
 
+    def of(self, namespace: str) -> Routes:
+        """Returns the routes of one namespace of the pattern."""
+        return Routes(self.transport, type(self.ns)(self.transport, namespace)) if self.is_pattern else self
+
     async def send(self, fields: Mapping[str, Any]) -> Run:
         request = self._write("", json_of(fields))
-        return _run_of(await self._send(request._replace(headers={**request.headers, **trace_headers()})))
+        return self._run_of(await self._send(request._replace(headers={**request.headers, **trace_headers()})))
 
     async def get(self, id: str, wait_seconds: int = 0) -> Run:
         query = f"?wait_seconds={wait_seconds}" if wait_seconds else ""
-        return _run_of(await self._get(_path_of(id) + query, wait_seconds))
+        return self._run_of(await self._get(_path_of(id) + query, wait_seconds))
 
-    async def list(self, names: Mapping[str, str | None], status: str | None, limit: int | None) -> Sequence[Run]:
+    async def list(
+        self,
+        names: Mapping[str, str | None],
+        status: str | None,
+        times: Mapping[str, datetime | str | None],
+        limit: int | None,
+    ) -> Sequence[Run]:
         if status is not None and status not in STATUSES:
             raise ConfigurationError(f"unknown status {status!r}; use one of {', '.join(STATUSES)}")
         search: dict[str, object] = {kind: checked_name(kind, name) for kind, name in names.items() if name is not None}
+        if self.is_pattern and (refused := search.keys() & {"thread", "parent"}):
+            raise needs_namespace(self.ns.name, f"a list by {min(refused)}")
+        search |= {option: checked_time(option, time) for option, time in times.items() if time is not None}
         search |= {"status": status} if status else {}
-        search |= {} if limit is None else {"order": "-commit_seq"}
-        found: list[Any] = []
+        search |= {} if limit is None or self.is_pattern else {"order": "-commit_seq"}
+        # A run can appear again if its namespace moves to another group between two pages.
+        found: dict[tuple[str | None, str], Any] = {}
         while (size := _PAGE_RUNS if limit is None else min(limit - len(found), _PAGE_RUNS)) > 0:
             response = await self._get(f"?{urlencode({**search, 'limit': size}, quote_via=quote)}")
-            found += _parsed(response.content, list)
+            for fields in _parsed(response.content, list):
+                found.setdefault((fields.get("namespace"), fields["id"]), fields)
             if not (cursor := response.headers.get("x-next-cursor")):
                 break
             search["cursor"] = cursor
-        return [Run.model_validate(one) for one in sorted(found, key=lambda one: one["created_seq"])]
+        ordered = sorted(found.values(), key=lambda fields: fields["created_seq"])
+        if self.is_pattern:
+            # The commit positions of different namespaces are unrelated.
+            ordered.sort(key=lambda fields: fields.get("created_at") or "")
+        return [self._validated(fields) for fields in ordered]
 
     async def answer(self, id: str, question_id: str, value: Any) -> Run:
-        return _run_of(await self._post(f"{_path_of(id)}/answers", json_of({"question": question_id, "value": value})))
+        content = json_of({"question": question_id, "value": value})
+        return self._run_of(await self._post(f"{_path_of(id)}/answers", content))
 
     async def stop(self, id: str) -> Run:
-        return _run_of(await self._post(f"{_path_of(id)}/stop", b"{}"))
+        return self._run_of(await self._post(f"{_path_of(id)}/stop", b"{}"))
+
+    async def retry(self, id: str) -> Run:
+        return self._run_of(await self._post(f"{_path_of(id)}/retry", b"{}"))
 
     async def terminate(self, thread: str) -> None:
         await self._post("/terminate", json_of({"thread": checked_name("thread", thread)}))
@@ -136,7 +163,7 @@ class Routes:
         if remaining > _WAIT_SECONDS + self.transport.settings.timeout:
             return await self.get(id, seconds)
         request = Request("GET", f"{self._root}{_path_of(id)}?wait_seconds={seconds}", {}, wait=seconds)
-        return _run_of(await self._send(request._replace(urgency=Urgency(remaining + 1, deadline + 1))))
+        return self._run_of(await self._send(request._replace(urgency=Urgency(remaining + 1, deadline + 1))))
 
     async def events(self, id: str, after: int | None) -> AsyncGenerator[RunEvent, None]:
         """Once a connection was open, it continues after an outage."""
@@ -170,20 +197,40 @@ class Routes:
             await self.transport.runtime.sleep(backoff(failures := failures + 1, self.reconnects))
 
     async def claim(
-        self, fields: Mapping[str, Any], listener: str, alarms: Alarms, abort: Wait | None
+        self,
+        fields: Mapping[str, Any],
+        listener: str,
+        alarms: Alarms,
+        abort: Wait | None,
+        warn: Callable[[object], None],
     ) -> Sequence[ClaimedRun]:
+        """``warn`` gets the errors of the attempts that are retried, and the warning of the response."""
         requested, timeouts = time.monotonic(), list[None]()
         request = self._write("/claim", json_of({**fields, "wait_seconds": _WAIT_SECONDS}))
         request.headers["run-listener"] = listener
         response = await self._send(
-            request._replace(wait=_WAIT_SECONDS, abort=abort, on_timeout=lambda: timeouts.append(None))
+            request._replace(wait=_WAIT_SECONDS, abort=abort, on_timeout=lambda: timeouts.append(None), on_failure=warn)
         )
+        if warning := response.headers.get("run-warning"):
+            warn(warning)
         claimed = []
         for one in [] if response.status == 204 else _parsed(response.content, list):
-            run, record = Run.model_validate(one["run"]), LeaseRecord.model_validate(one["lease"])
-            lease = claimed_lease(self.transport, self.ns.name, record, fields["ttl"], requested, alarms)
+            run, record = self._validated(one["run"]), LeaseRecord.model_validate(one["lease"])
+            if self.transport.session is not None:
+                # The response to a pool has no commit position, but the token is that of the claim.
+                self.transport.session.saw(run.namespace, record.token)
+            lease = claimed_lease(self.transport, run.namespace, record, fields["ttl"], requested, alarms)
             claimed.append(ClaimedRun(run, one["key"], one["once_key"], one, lease, bool(timeouts)))
         return claimed
+
+    async def news(
+        self, fields: Mapping[str, Any], abort: Wait | None, warn: Callable[[object], None]
+    ) -> Mapping[str, Any]:
+        content = json_of({**fields, "wait_seconds": _NEWS_WAIT_SECONDS})
+        request = Request("POST", f"{self._root}/news", {"content-type": "application/json"}, content)
+        response = await self._send(request._replace(wait=_NEWS_WAIT_SECONDS, abort=abort, on_failure=warn))
+        news: Mapping[str, Any] = _parsed(response.content, dict)
+        return news
 
     async def journal(self, id: str, cursor: str) -> Mapping[str, Any]:
         response = await self._get(f"{_path_of(id)}/journal?cursor={quote(cursor, safe='')}")
@@ -197,6 +244,13 @@ class Routes:
         if len(results) != len(reports):
             raise ProtocolError(f"the response lacks the results of reports; {_CHECK_ENDPOINT}")
         return results
+
+    def _run_of(self, response: Answer) -> Run:
+        return self._validated(_parsed(response.content, dict))
+
+    def _validated(self, fields: Mapping[str, Any]) -> Run:
+        """A server of 0.3 omits the namespace, and so does the response to a token without ``GET``."""
+        return Run.model_validate({**fields, "namespace": fields["namespace"] if self.is_pattern else self.ns.name})
 
     def _write(self, path: str, content: bytes) -> Request:
         """Not all routes need the idempotency key, but only a request with one goes directly to the leader."""
@@ -228,6 +282,12 @@ class Routes:
             raise _explained(error) from None
 
 
+def needs_namespace(pattern: str, call: str) -> ConfigurationError:
+    return ConfigurationError(
+        f"{call} needs a single namespace, but {pattern!r} is a pattern; use client.runs(run.namespace)"
+    )
+
+
 def _path_of(id: str) -> str:
     return f"/{quote(checked_name('id of a run', id), safe='')}"
 
@@ -246,10 +306,6 @@ def _parsed(content: bytes, kind: type) -> Any:
     if isinstance(value, kind):
         return value
     raise ProtocolError(f"the response is not the JSON of runs; {_CHECK_ENDPOINT}")
-
-
-def _run_of(response: Answer) -> Run:
-    return Run.model_validate(_parsed(response.content, dict))
 
 
 def _event_of(data: bytes) -> RunEvent:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from datetime import datetime, timezone
 from typing import Any, Literal, NamedTuple, get_args
 
 from .._input.unicode import check_characters
@@ -88,6 +89,12 @@ class Run(WireModel):
     """The time at which it was sent."""
     updated_at: str = ""
     """The time of its last change."""
+    namespace: str = ""
+    """Its namespace."""
+    continues: str | None = None
+    """The id of the failed run that this one continues, after ``retry``."""
+    successor: str | None = None
+    """The id of the run that continues this one, after ``retry``."""
 
 
 class RunEvent(NamedTuple):
@@ -137,6 +144,15 @@ def checked_seconds(option: str, seconds: float | None, least: float = 0) -> flo
 def seconds_from_now(option: str, seconds: float | None) -> float | None:
     """A time in the past means now, so that ``due - now`` stays valid after an outage."""
     return 0 if isinstance(seconds, (int, float)) and seconds < 0 else checked_seconds(option, seconds)
+
+
+def checked_time(option: str, time: datetime | str) -> str:
+    """The server checks a text."""
+    if isinstance(time, str):
+        return time
+    if isinstance(time, datetime) and time.utcoffset() is not None:
+        return time.astimezone(timezone.utc).isoformat()
+    raise ConfigurationError(f"{option} is {time!r}; use a datetime with a time zone, or an RFC 3339 string")
 
 
 def child_fields(options: ChildOptions) -> dict[str, Any]:

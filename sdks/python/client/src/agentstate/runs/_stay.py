@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from ._jobs import Alarm, Timers
 from ._outbox import Item
 from ._parts import Parts
 from ._replay.messages import Leave
@@ -13,17 +14,20 @@ from ._waits import Waits
 
 # The first delay of the replay of a handler that had to make room. The server raises it with each repetition.
 _EVICTION_DELAY_MS = 5_000
+# The time between two requests for a place in a namespace that has reached ``max_running``.
+_HELD_BACK_SECONDS = 0.2
 
 
 class Stay:
     """Its callers hold the lock."""
 
-    def __init__(self, parts: Parts, waits: Waits, slots: Slots) -> None:
+    def __init__(self, parts: Parts, waits: Waits, slots: Slots, timers: Timers) -> None:
         self.is_resting = False
         self._parts = parts
         self._driver = parts.driver
         self._waits = waits
         self._slots = slots
+        self._next_wake = Alarm(timers, parts.lock, self.wake)
         self._last_report: list[Item] = []
         self._marked_place: str | None = None
         """The last wait before which the output is marked as valid."""
@@ -44,15 +48,25 @@ class Stay:
     def rest(self) -> None:
         def free_slot() -> None:
             if self.is_resting:
-                self._slots.rest(self._driver, lambda: self._driver.send(Leave(_EVICTION_DELAY_MS)))
+                self._free_slot()
 
         self.is_resting = True
         # The slot is free only after the report, so that no more runs are ``running`` than there are slots.
         self._report(free_slot)
 
     def wake(self) -> None:
+        """Until the handler is awake, the replay machine starts nothing, and limits the time that it waits."""
+
+        def on_stored() -> None:
+            if self._parts.reports.is_held_back:
+                self._free_slot()
+                self._next_wake.set(_HELD_BACK_SECONDS)
+            else:
+                self._driver.send("awake")
+
         self.is_resting = False
-        self._slots.take(self._driver, lambda: self._report(lambda: self._driver.send("awake")))
+        if not self._driver.is_closed:
+            self._slots.take(self._driver, lambda: self._report(on_stored))
 
     def suspension(self, each_answer: bool) -> dict[str, Any]:
         """Returns the end of a suspended attempt. It closes the questions that the handler has not asked again."""
@@ -69,6 +83,9 @@ class Stay:
             "children": waits.names_of("child"),
             **({"each_answer": True} if each_answer and self._parts.claimed.may_stay else {}),
         }
+
+    def _free_slot(self) -> None:
+        self._slots.rest(self._driver, lambda: self._driver.send(Leave(_EVICTION_DELAY_MS)))
 
     def _report(self, then: Callable[[], None]) -> None:
         def on_stored(error: Exception | None) -> None:

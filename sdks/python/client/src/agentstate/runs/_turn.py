@@ -44,9 +44,10 @@ class Turn:
         self.drained = Flag()
         """Set when the attempt starts and awaits no more work."""
         self.ended = Flag()
+        self.is_draining = False
+        self.worker = worker
         self._is_async = worker.outbox.routes.is_async
         self._lease = claimed.lease
-        self._worker = worker
         self._handler = handler
         self._options = options
         self._job: Job | None = None
@@ -56,6 +57,7 @@ class Turn:
 
     def drain(self) -> None:
         """Lets the work under way finish, and then closes the attempt."""
+        self.is_draining = True
         if self._job:
             self.driver.send(Leave())
         else:
@@ -102,7 +104,7 @@ class Turn:
             await self._unwinds(_STOP_GRACE_SECONDS if driver.reason == "stopped" else _CANCEL_GRACE_SECONDS)
             return {"type": "hand_over"}
         working = driver.interrupt_strays("waits" if closing.as_ == "suspension" else "ended")
-        await self._are_set((scope.ended for scope in working), self._worker.settings.drain_seconds)
+        await self._are_set((scope.ended for scope in working), self.worker.settings.drain_seconds)
         with self.attempt.lock:
             end = self.attempt.end_of(closing)
         if closing.delay_ms is not None and self.attempt.error is not None:
@@ -135,7 +137,7 @@ class Turn:
         self.drained.set()
         with self.attempt.lock:
             self.driver.interrupt(reason)
-            self._worker.slots.release(self.driver)
+            self.worker.slots.release(self.driver)
         # The end has released the lease. After an error, a release would let the next claim repeat it at once.
         self._lease._held.expire()
         self._lease._held.on_end = lambda: None
@@ -186,8 +188,8 @@ class Turn:
         return self.attempt.failure(error)
 
     def _report(self, problem: str, error: BaseException) -> None:
-        id = self.attempt.claimed.run.id
+        run = self.attempt.claimed.run
         if on_error := self._options.get("on_error"):
-            on_error(error, id)
+            on_error(error, run.id)
         else:
-            LOG.warning("run %r: %s", id, problem, exc_info=error)
+            LOG.warning("run %r in %r: %s", run.id, run.namespace, problem, exc_info=error)

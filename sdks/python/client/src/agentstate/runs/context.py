@@ -33,6 +33,8 @@ class _Context:
         self._attempt = attempt
         self.id: str = run.id
         """The id of the run."""
+        self.first_id: str = attempt.claimed.fields.get("first_id") or run.id
+        """The id of the first run in a chain of ``retry``; otherwise its own id."""
         self.key: str = attempt.claimed.key
         """A random name of the run. Unlike its id, it is never used again."""
         self.thread: str = run.thread
@@ -50,7 +52,9 @@ class _Context:
         self.answers: dict[str, Any] = attempt.waits.answers
         """The answers so far, by the ids of their questions."""
         self.namespace: str = attempt.routes.ns.name
-        """The namespace of the runs."""
+        """The namespace of the run. In a pool, it identifies the tenant."""
+        self.pattern: str | None = attempt.pattern
+        """The pattern that the worker serves; ``None`` in the worker of a single namespace."""
         self.lease: Lease | AsyncLease = attempt.claimed.lease
         """The lease of the thread. Pass it to other writes in the namespace, to fence them.
 

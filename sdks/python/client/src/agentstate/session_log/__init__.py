@@ -8,6 +8,7 @@ from ._backfill import backfill_logs
 from ._listing import SessionMatch, SessionSummary, active_at, list_sessions, search_sessions
 from ._log import CallOrder, SessionLog, SessionLogs, label_session
 from ._objects import Objects, Result
+from ._scoped_logs import ScopedLogs
 from ._texts import Message, SessionStatus, json_text, segment, text_of
 
 __all__ = [
@@ -15,6 +16,7 @@ __all__ = [
     "Message",
     "Objects",
     "Result",
+    "ScopedLogs",
     "SessionLog",
     "SessionLogs",
     "SessionMatch",

@@ -96,6 +96,8 @@ class WatchCore:
         self._resync: ResyncEvent | None = None
         self._progress = self._initial_progress()
         self._bookmarks = options.get("bookmarks", False)
+        self.on_failure: Callable[[Exception], object] | None = None
+        """Gets the errors of the attempts to connect that the transport retries."""
         self.silence = options.get("silence", 20.0)
         self.max_event_bytes = options.get("max_event_bytes", 16 * 1024 * 1024)
         self.writer = CheckpointWriter(options.get("checkpoint"), options.get("checkpoint_interval", 1.0))
@@ -131,7 +133,7 @@ class WatchCore:
             search += [(f"tag.{name}", value) for name, value in options.get("tags", {}).items()]
         query = urlencode([(well_formed(name), well_formed(str(value))) for name, value in search], quote_via=quote)
         path = f"/v1/{quote(self._ns, safe='')}/watch{'?' if query else ''}{query}"
-        return Request("GET" if content is None else "POST", path, headers, content)
+        return Request("GET" if content is None else "POST", path, headers, content, on_failure=self.on_failure)
 
     def connected(self, content_type: str) -> None:
         """Records that a node has accepted the watch."""
