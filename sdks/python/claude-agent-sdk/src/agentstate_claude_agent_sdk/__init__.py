@@ -10,10 +10,9 @@ from typing import NoReturn
 
 from agentstate import AsyncClient, Client, Erasure, StoredObject, current_run
 from agentstate.session_log import (
-    CallOrder,
     Result,
+    ScopedLogs,
     SessionLog,
-    SessionLogs,
     active_at,
     backfill_logs,
     json_text,
@@ -43,30 +42,39 @@ class AgentStateSessionStore(SessionStore):
     """Stores transcripts, so that any machine can resume them. Pass it as ``session_store``. Needs asyncio."""
 
     def __init__(
-        self, client: Client | AsyncClient, namespace: str = "claude-agent-sdk", *, ttl_minutes: float | None = None
+        self,
+        client: Client | AsyncClient,
+        namespace: str = "claude-agent-sdk",
+        *,
+        ttl_minutes: float | None = None,
+        shared: bool = False,
     ) -> None:
         """Opens a store. A ``Client`` sends its requests from threads, and works with any number of event loops.
 
         A session expires with all its subpaths ``ttl_minutes`` after the last append to any of them. Default: never.
+
+        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
+        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
-        self._logs = SessionLogs(client, namespace, framework="claude-agent-sdk", ttl_minutes=ttl_minutes)
-        self._objects = self._logs.objects
-        self._order = CallOrder()
-        # By prefix, least recently used first.
-        self._indexes: OrderedDict[str, _TranscriptIndex] = OrderedDict()
+        self._tenant = ScopedLogs(
+            client, namespace, framework="claude-agent-sdk", ttl_minutes=ttl_minutes, shared=shared
+        )
+        # By namespace and prefix, least recently used first.
+        self._indexes: OrderedDict[tuple[str, str], _TranscriptIndex] = OrderedDict()
 
     async def append(self, key: SessionKey, entries: list[SessionStoreEntry]) -> None:
         """Appends entries of any size atomically, in call order. Drops those whose ``uuid`` is already stored."""
 
         async def write(log: SessionLog) -> None:
             # The index leaves the cache while it is used, so that two threads never share it.
-            index = self._indexes.pop(_prefix(key), None)
+            name = self._tenant.objects.name, _prefix(key)
+            index = self._indexes.pop(name, None)
             if index is None or index.generation != log.generation or index.length > log.length:
                 index = _TranscriptIndex(log.generation)
             try:
                 await _append(log, index, key, entries)
             finally:
-                self._indexes[_prefix(key)] = index
+                self._indexes[name] = index
                 if len(self._indexes) > _CACHED_TRANSCRIPTS:
                     self._indexes.popitem(last=False)
 
@@ -80,21 +88,21 @@ class AgentStateSessionStore(SessionStore):
 
     async def list_sessions(self, project_key: str) -> list[SessionStoreListEntry]:
         """Lists a project's sessions. ``mtime`` is the server's time of the last append, in milliseconds since 1970."""
-        heads = await self._objects.tagged({"parent": segment(project_key)})
+        heads = await self._tenant.objects.tagged({"parent": segment(project_key)})
         return [{"session_id": _name(head), "mtime": _mtime(head)} for head in heads]
 
     async def list_session_summaries(self, project_key: str) -> list[SessionSummaryEntry]:
         """Lists the stored summaries of a project. The SDK derives missing ones, such as those of TypeScript."""
         return [
             {"session_id": _name(head), "mtime": _mtime(head), "data": json.loads(head.body["python_summary"])}
-            for head in await self._objects.tagged({"parent": segment(project_key)})
+            for head in await self._tenant.objects.tagged({"parent": segment(project_key)})
             if "python_summary" in head.body
         ]
 
     async def list_subkeys(self, key: SessionListSubkeysKey) -> list[str]:
         """Lists the subpaths of a session, such as the transcripts of its subagents."""
-        heads = await self._objects.tagged({"parent": _session_path(key)})
-        return [_name(head) for head in await self._logs.unexpired(heads, _main_prefix(key))]
+        heads = await self._tenant.objects.tagged({"parent": _session_path(key)})
+        return [_name(head) for head in await self._tenant.logs.unexpired(heads, _main_prefix(key))]
 
     async def delete(self, key: SessionKey) -> None:
         """Deletes only the subpath that the key names or, if it has none, the session with all its subpaths.
@@ -107,16 +115,16 @@ class AgentStateSessionStore(SessionStore):
         """Returns the thread whose runs it has ended."""
         if "subpath" in key and not key["subpath"]:
             raise ValueError(f"subpath is {key['subpath']!r}; to delete the whole session, leave the key out")
-        async with self._order.lock(_session_path(key)):
+        async with self._tenant.order.lock(_session_path(key)):
             if key.get("subpath"):
-                await self._logs.delete(_prefix(key))
+                await self._tenant.logs.delete(_prefix(key))
                 return None
-            runs_of = await self._objects.end_runs(key["session_id"])
+            runs_of = await self._tenant.objects.end_runs(key["session_id"])
             prefix = f"{_session_path(key)}/"
-            await self._objects.settle(prefix)
+            await self._tenant.objects.settle(prefix)
             # The main transcript is last, so that an interrupted deletion leaves the session in the list.
-            for name in reversed(await self._objects.segments(prefix)):
-                await self._logs.delete(f"{prefix}{name}/")
+            for name in reversed(await self._tenant.objects.segments(prefix)):
+                await self._tenant.logs.delete(f"{prefix}{name}/")
             return runs_of
 
     async def erase(self, key: SessionKey, *, wait: bool = False) -> Erasure:
@@ -126,13 +134,13 @@ class AgentStateSessionStore(SessionStore):
         """
         runs_of = await self._delete(key)
         prefix = _prefix(key) if key.get("subpath") else f"{_session_path(key)}/"
-        return await self._logs.erase(prefix, wait=wait, runs_of=runs_of)
+        return await self._tenant.logs.erase(prefix, wait=wait, runs_of=runs_of)
 
     async def _transact(
         self, key: SessionKey, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False
     ) -> Result:
-        async with self._order.lock(_session_path(key)):
-            return await self._logs.transact(_prefix(key), work, load=load, main=_main_prefix(key))
+        async with self._tenant.order.lock(_session_path(key)):
+            return await self._tenant.logs.transact(_prefix(key), work, load=load, main=_main_prefix(key))
 
 
 async def backfill_sessions(client: Client | AsyncClient, namespace: str = "claude-agent-sdk") -> int:

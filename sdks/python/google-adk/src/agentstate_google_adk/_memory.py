@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any
 
 from agentstate import AsyncClient, Client, NotFoundError, PreconditionFailedError, SearchHit
-from agentstate.adapters import Threads, VectorEncoder
+from agentstate.adapters import NamespaceScope, Threads, VectorEncoder
 from agentstate.search import AsyncEmbed, Embedder, SearchOptions, VectorField
 from agentstate.session_log import Objects, json_text, segment
 from google.adk.events import Event, get_active_events
@@ -47,18 +47,29 @@ class AgentStateMemoryService(BaseMemoryService):
         namespace: str = "google-adk-memory",
         embed: AsyncEmbed | None = None,
         max_results: int = 10,
+        shared: bool = False,
     ) -> None:
         """``client`` can be a URL.
 
         - ``embed``: returns a vector for each text of a list. Without it, a search compares only words.
         - ``max_results``: the number of memories that a search returns, at most 1,000.
+
+        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
+        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
         if not 1 <= max_results <= 1_000:
             raise ValueError(f"max_results is {max_results!r}; pass a number from 1 to 1,000")
-        self._objects = Objects(Client(client) if isinstance(client, str) else client, namespace, "google-adk")
+        connected = Client(client) if isinstance(client, str) else client
+        self._namespaces = NamespaceScope(
+            namespace, lambda name: Objects(connected, name, "google-adk"), subject="memory service", shared=shared
+        )
         self._embedder = Embedder(embed and _off_loop(embed))
         self._encoder = VectorEncoder(self._probe)
         self._max_results = max_results
+
+    @property
+    def _objects(self) -> Objects:
+        return self._namespaces.current()
 
     async def add_session_to_memory(self, session: Session) -> None:
         """Adds the session's new and changed events, and removes those that a rewind has undone."""

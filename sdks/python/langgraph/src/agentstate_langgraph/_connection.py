@@ -5,6 +5,7 @@ The package is written as coroutines. With the synchronous client they never sus
 
 import asyncio
 import concurrent.futures
+import copy
 import itertools
 import threading
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
@@ -47,6 +48,15 @@ class Connection:
         self._note_loop()
         self.min_seq: int | None = None
         """While it is set, ``get`` and ``query`` need no quorum. A write clears it."""
+
+    def of(self, namespace: str) -> "Connection":
+        """Returns a connection to a namespace with the same client."""
+        if namespace == self.namespace.name:
+            return self
+        other = copy.copy(self)
+        other.namespace = self.client.namespace(namespace)
+        other.writer = Writer(self.client, namespace, "langgraph", blocks=True)
+        return other
 
     @property
     def _freshness(self) -> dict[str, Any]:

@@ -16,7 +16,8 @@ class Done:
 
 
 class Openable:
-    _connection: Connection
+    _opened: Connection
+    """The connection of the constructor. Its namespace can be a pattern."""
 
     @classmethod
     def from_conn_string(cls: type[Self], conn_string: str, **options: Any) -> Self:
@@ -27,7 +28,7 @@ class Openable:
 
     def close(self) -> None:
         """Closes the client, if it was created from a URL."""
-        self._connection.close()
+        self._opened.close()
 
     def __enter__(self: Self) -> Self:
         return self

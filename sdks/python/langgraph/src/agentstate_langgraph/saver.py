@@ -8,9 +8,10 @@ from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from agentstate import AsyncClient, Client, Erasure, Fence
+from agentstate.adapters import NamespaceScope
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import (
     WRITES_IDX_MAP,
@@ -58,6 +59,15 @@ from ._values import Serialized
 from ._versions import next_version, storable
 
 
+class _Tenant(NamedTuple):
+    """The parts of a saver that belong to one namespace."""
+
+    connection: Connection
+    checkpoints: Checkpoints
+    backfill: Backfill
+    written: WrittenMessages
+
+
 class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     """A LangGraph checkpointer. Each write is durable on a quorum when it returns.
 
@@ -73,23 +83,48 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         serde: SerializerProtocol | None = None,
         ttl_minutes: float | None = None,
         keep_last: int | None = None,
+        shared: bool = False,
     ) -> None:
         """Creates a checkpointer that keeps all threads in one AgentState namespace. ``client`` can be a URL.
 
         - ``ttl_minutes``: a thread expires as a whole after this time without a write. Default: never.
         - ``keep_last``: each put deletes all but this many checkpoints of its graph. Default: all are kept.
+
+        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
+        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
         if keep_last is not None and (type(keep_last) is not int or keep_last < 1):
             raise ValueError(f"keep_last must be an integer of at least 1, but is {keep_last!r}")
         self._keep_last = keep_last
         super().__init__(serde=serde)
-        self._connection = Connection(client, namespace)
-        objects = ThreadObjects(self._connection)
-        summaries = Summaries(objects, Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
-        self._checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
-        self._backfill = Backfill(self._checkpoints, self._describe)
-        self._written = WrittenMessages()
+        self._opened = Connection(client, namespace)
+
+        def create(name: str) -> _Tenant:
+            connection = self._opened.of(name)
+            summaries = Summaries(ThreadObjects(connection), Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
+            checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
+            return _Tenant(connection, checkpoints, Backfill(checkpoints, self._describe), WrittenMessages())
+
+        self._tenants = NamespaceScope(namespace, create, subject="checkpointer", shared=shared)
+        self._bound: _Tenant | None = None
         self._observer: Observer | None = None
+
+    @property
+    def _tenant(self) -> _Tenant:
+        return self._bound or self._tenants.current()
+
+    @property
+    def _connection(self) -> Connection:
+        return self._tenant.connection
+
+    @property
+    def _checkpoints(self) -> Checkpoints:
+        return self._tenant.checkpoints
+
+    @_checkpoints.setter
+    def _checkpoints(self, checkpoints: Checkpoints) -> None:
+        """A copy with its own checkpoints stays in their namespace, in any context."""
+        self._bound = self._tenant._replace(checkpoints=checkpoints)
 
     @property
     def _is_opaque(self) -> bool:
@@ -225,7 +260,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     ) -> builtins.list[ThreadSummary]:
         """Returns the threads that match all conditions, the one with the latest write first."""
         active = (active_after, active_before)
-        self._connection.run(self._backfill.ensure())
+        self._connection.run(self._tenant.backfill.ensure())
         return self._connection.run(list_threads(self._connection, status, metadata, active, limit))
 
     async def alist_threads(
@@ -239,17 +274,17 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     ) -> builtins.list[ThreadSummary]:
         """Like ``list_threads``."""
         active = (active_after, active_before)
-        await self._connection.arun(self._backfill.ensure())
+        await self._connection.arun(self._tenant.backfill.ensure())
         return await self._connection.arun(list_threads(self._connection, status, metadata, active, limit))
 
     def search_threads(self, words: str, *, limit: int = 10) -> builtins.list[ThreadMatch]:
         """Returns the threads with one of the words in their current ``messages``, the best match first."""
-        self._connection.run(self._backfill.ensure())
+        self._connection.run(self._tenant.backfill.ensure())
         return self._connection.run(search_threads(self._connection, words, limit, self._current_text))
 
     async def asearch_threads(self, words: str, *, limit: int = 10) -> builtins.list[ThreadMatch]:
         """Like ``search_threads``."""
-        await self._connection.arun(self._backfill.ensure())
+        await self._connection.arun(self._tenant.backfill.ensure())
         return await self._connection.arun(search_threads(self._connection, words, limit, self._current_text))
 
     def backfill_threads(self) -> int:
@@ -257,11 +292,11 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
 
         Skips threads that this saver cannot read. Workers can keep running. After a failure, call it again.
         """
-        return self._connection.run(self._backfill.run())
+        return self._connection.run(self._tenant.backfill.run())
 
     async def abackfill_threads(self) -> int:
         """Like ``backfill_threads``."""
-        return await self._connection.arun(self._backfill.run())
+        return await self._connection.arun(self._tenant.backfill.run())
 
     async def _describe(self, found: Found) -> Description:
         id, (state, tails) = found.body["checkpoint_id"], await self._checkpoints.open(found)
@@ -355,7 +390,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         versions = {**dict.fromkeys(values, ""), **new_versions, **checkpoint["channel_versions"]}
         scope, parent = _scope(config), get_checkpoint_id(config)
         is_readable = not self._is_opaque and not scope.checkpoint_ns
-        messages = self._written.after(scope.thread_id, parent, values.get("messages"))
+        messages = self._tenant.written.after(scope.thread_id, parent, values.get("messages"))
         texts = texts_of(messages) if is_readable and isinstance(messages, list) else None
 
         def fields_for_searches(base: Base | None) -> Mapping[str, Any]:
@@ -406,7 +441,7 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             (channel, WRITES_IDX_MAP.get(channel, index), dumps(self.serde, value))
             for index, (channel, value) in enumerate(writes)
         ]
-        self._written.add(scope.thread_id, checkpoint_id, task, writes)
+        self._tenant.written.add(scope.thread_id, checkpoint_id, task, writes)
         fields = summary_fields_of_writes(checkpoint_id, task["task_id"], writes)
         await self._checkpoints.put_writes(scope, checkpoint_id, task, serialized, fields)
         if self._observer:

@@ -1,15 +1,16 @@
 """The store."""
 
+import copy
 import math
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from functools import partial
 from itertools import takewhile
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 from urllib.parse import unquote
 
-from agentstate import AsyncClient, Client, StoredObject
-from agentstate.adapters import WriteOrder
+from agentstate import AsyncClient, Client, StoredObject, current_run
+from agentstate.adapters import NamespaceScope, WriteOrder
 from langgraph.store.base import (
     BaseStore,
     GetOp,
@@ -35,6 +36,15 @@ from ._opening import Done, Openable
 from ._search import Hit, PageEnds, Search, VectorIndex
 
 
+class _Tenant(NamedTuple):
+    """The parts of a store that belong to one AgentState namespace."""
+
+    connection: Connection
+    items: Items
+    vectors: VectorIndex
+    page_ends: PageEnds
+
+
 class AgentStateStore(Openable, BaseStore):
     """A LangGraph store: JSON items in hierarchical namespaces, shared by all threads.
 
@@ -51,6 +61,7 @@ class AgentStateStore(Openable, BaseStore):
         index: IndexConfig | None = None,
         ttl: TTLConfig | None = None,
         order: Literal["id", "newest"] = "id",
+        shared: bool = False,
     ) -> None:
         """Creates a store.
 
@@ -59,30 +70,68 @@ class AgentStateStore(Openable, BaseStore):
         - ``index``: enables semantic search. Without it, ``search`` ignores its ``query``.
         - ``ttl``: the expiry of items, in minutes. The server removes expired items, so there is no sweeper to start.
         - ``order``: the order of a search without a query. ``newest`` starts with the item that was put last.
+
+        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
+        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
         if order not in ("id", "newest"):
             raise ValueError(f"unknown order {order!r}; use 'id' or 'newest'")
         self._order = order
-        self._connection = Connection(client, namespace)
-        self._items = Items(self._connection)
+        self._opened = Connection(client, namespace)
         self._index = index or IndexConfig()
         self._embeddings = ensure_embeddings(index.get("embed")) if index else None
-        self._vectors = VectorIndex(self._connection, self._index.get("dims", 0))
-        self._page_ends: PageEnds = {}
         self.ttl_config = ttl
+
+        def create(name: str) -> _Tenant:
+            connection = self._opened.of(name)
+            return _Tenant(connection, Items(connection), VectorIndex(connection, self._index.get("dims", 0)), {})
+
+        self._tenants = NamespaceScope(namespace, create, subject="store", shared=shared)
+        self._bound: _Tenant | None = None
+
+    def _for_current_run(self) -> "AgentStateStore":
+        """Returns a store that stays in the run's namespace, even in a thread or task that has another context."""
+        tenant = self._tenant
+        if not self._tenants.is_pattern:
+            return self
+        store = copy.copy(self)
+        store._bound = tenant
+        return store
+
+    @property
+    def _tenant(self) -> _Tenant:
+        return self._bound or self._tenants.current()
+
+    @property
+    def _connection(self) -> Connection:
+        return self._tenant.connection
+
+    @property
+    def _items(self) -> Items:
+        return self._tenant.items
+
+    @property
+    def _vectors(self) -> VectorIndex:
+        return self._tenant.vectors
+
+    @property
+    def _can_set_up(self) -> bool:
+        return bool(self._index) and (not self._tenants.is_pattern or current_run() is not None)
 
     def setup(self) -> Done:
         """Prepares semantic search. The first put or search with a vector calls it if needed.
 
-        With an admin token, nodes keep the vector index ready. With any other, they build it for a search.
+        With an admin token, nodes keep the vector index ready. With any other, they build it for a search. With a
+        pattern, it does nothing outside a run.
         """
-        if self._index:
-            self._connection.run(self._setup())
+        if self._can_set_up:
+            self._connection.run(self._vectors.setup())
         return Done()
 
     async def asetup(self) -> None:
         """Like ``setup``."""
-        await self._connection.arun(self._setup())
+        if self._can_set_up:
+            await self._connection.arun(self._vectors.setup())
 
     def batch(self, ops: Iterable[Op]) -> list[Result]:
         """Runs the reads, then the writes in order, as LangGraph's stores do.
@@ -116,10 +165,6 @@ class AgentStateStore(Openable, BaseStore):
 
     async def _aapply(self, op: Op, draft: Draft | None, embedded: Iterable[Iterable[float]]) -> Result:
         return await self._connection.arun(self._apply(op, draft, embedded))
-
-    async def _setup(self) -> None:
-        if self._index:
-            await self._vectors.setup()
 
     def _steps(self, ops: Iterable[Op]) -> list[tuple[int, Op, Draft | None, list[str]]]:
         """Returns each operation with its position, its new item, and its texts to embed; reads first."""
@@ -184,7 +229,7 @@ class AgentStateStore(Openable, BaseStore):
             return await search.nearest(self._vectors, vectors[0], offset, limit)
         if self._order == "newest":
             return await search.newest(offset, limit)
-        return await search.by_id(offset, limit, self._page_ends)
+        return await search.by_id(offset, limit, self._tenant.page_ends)
 
     async def _use(self, stored: StoredObject, item: dict[str, Any], refresh_ttl: bool) -> dict[str, Any]:
         """Returns the fields of an item, and restarts its time to live."""

@@ -30,6 +30,8 @@ def run_agent(
     The handler emits the model's text, asks for the approvals of tools, and returns the final output as JSON.
     ``context`` is a value, or a function of the run. ``ttl_minutes`` is that of the session. ``Runner.run_streamed``
     gets the other options, such as ``max_turns``, ``hooks`` and ``run_config``.
+
+    The session is in the namespace of its run, so one handler serves all tenants of a pool.
     """
 
     async def handle(run: AsyncRunContext) -> Any:

@@ -33,12 +33,15 @@ def run_agent(
     The handler emits the model's text, asks for the results of deferred tools, and returns the output as JSON.
     ``deps`` and ``scope`` are values, or functions of the run. ``agent.run`` gets the other options, such as
     ``usage_limits``.
+
+    The store needs the namespace of the runs or, in a pool, their pattern.
     """
 
     async def handle(run: AsyncRunContext) -> Any:
         # In another namespace, a worker that has lost the run could still save its steps.
-        if (namespace := store._logs.objects.name) != run.namespace:
-            raise RunFailed(f"the store has the namespace {namespace!r}; create it with namespace={run.namespace!r}")
+        if (namespace := store._tenant.objects.name) != run.namespace:
+            needed = run.pattern or run.namespace
+            raise RunFailed(f"the store has the namespace {namespace!r}; create it with namespace={needed!r}")
         try:
             prompt = _PROMPT.validate_python(run.input)
         except ValidationError as error:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from agentstate import AsyncClient, Client, Erasure, Query, StoredObject
-from agentstate.session_log import CallOrder, Result, SessionLog, SessionLogs, segment
+from agentstate.session_log import Result, ScopedLogs, SessionLog, segment
 from pydantic_ai.conversation_store import (
     ConversationConflict,
     ConversationDetails,
@@ -34,14 +34,21 @@ class AgentStateConversationStore(ConversationStore):
     """
 
     def __init__(
-        self, client: Client | AsyncClient, namespace: str = "pydantic-ai", *, ttl_minutes: float | None = None
+        self,
+        client: Client | AsyncClient,
+        namespace: str = "pydantic-ai",
+        *,
+        ttl_minutes: float | None = None,
+        shared: bool = False,
     ) -> None:
         """Opens a store. A ``Client`` sends its requests from threads, and works with any number of event loops.
 
         A conversation expires with all its branches ``ttl_minutes`` after its last write; by default, it never does.
+
+        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
+        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
-        self._logs = SessionLogs(client, namespace, framework=_FRAMEWORK, ttl_minutes=ttl_minutes)
-        self._order = CallOrder()
+        self._tenant = ScopedLogs(client, namespace, framework=_FRAMEWORK, ttl_minutes=ttl_minutes, shared=shared)
 
     async def read_record(self, conversation_id: str) -> ConversationRecord | None:
         return await self._transact(conversation_id, read_record)
@@ -50,9 +57,9 @@ class AgentStateConversationStore(ConversationStore):
         if limit == 0:
             return []
         tags = {} if scope is None else {"scope": segment(scope)}
-        heads = await (self._logs.objects.query(_heads(tags)) if limit is None else self._newest(tags, limit))
+        heads = await (self._tenant.objects.query(_heads(tags)) if limit is None else self._newest(tags, limit))
         heads.sort(key=lambda head: head.body["updated_at"], reverse=True)
-        records = [await self._logs.transact(_prefix(head), read_record, head=head) for head in heads[:limit]]
+        records = [await self._tenant.logs.transact(_prefix(head), read_record, head=head) for head in heads[:limit]]
         return [record for record in records if record and scope in (None, record.scope)]
 
     async def write_record(
@@ -104,7 +111,7 @@ class AgentStateConversationStore(ConversationStore):
 
         async def delete(log: SessionLog) -> None:
             await _expect(log, conversation_id, expected_revision)
-            await self._logs.objects.end_runs(conversation_id)
+            await self._tenant.objects.end_runs(conversation_id)
             await log.delete()
 
         await self._write(conversation_id, delete)
@@ -115,10 +122,10 @@ class AgentStateConversationStore(ConversationStore):
         Its forks keep their copies. With ``wait``, it waits for the receipt, which needs every node to be up.
         """
         prefix = f"{segment(conversation_id)}/"
-        async with self._order.lock(conversation_id):
-            runs_of = await self._logs.objects.end_runs(conversation_id)
-            await self._logs.delete(prefix)
-        return await self._logs.erase(prefix, wait=wait, runs_of=runs_of)
+        async with self._tenant.order.lock(conversation_id):
+            runs_of = await self._tenant.objects.end_runs(conversation_id)
+            await self._tenant.logs.delete(prefix)
+        return await self._tenant.logs.erase(prefix, wait=wait, runs_of=runs_of)
 
     async def read_entry(self, entry_id: str) -> ConversationEntry:
         """See ``read_history``."""
@@ -157,7 +164,7 @@ class AgentStateConversationStore(ConversationStore):
         """Returns at least the heads that were saved last. An update or a copy is committed later than it was saved."""
         heads: dict[str, StoredObject] = {}
         newest: list[float] = []
-        async for head in self._logs.objects.scan({**_heads(tags), "order": "-commit_seq"}, limit + _SPARE_HEADS):
+        async for head in self._tenant.objects.scan({**_heads(tags), "order": "-commit_seq"}, limit + _SPARE_HEADS):
             if len(newest) == limit and datetime.fromisoformat(head.ts).timestamp() + _CLOCK_SECONDS < newest[0]:
                 break
             if heads.setdefault(head.id, head) is head:
@@ -180,19 +187,19 @@ class AgentStateConversationStore(ConversationStore):
     async def _items_around(self, entry_id: str) -> dict[str, Item]:
         """Returns the entries of a conversation that has this one, or none."""
         for tags in ({"entry": segment(entry_id)}, {}):
-            async for head in self._logs.objects.scan(_heads(tags)):
-                if entry_id in (items := await self._logs.transact(_prefix(head), read_items, load=True)):
+            async for head in self._tenant.objects.scan(_heads(tags)):
+                if entry_id in (items := await self._tenant.logs.transact(_prefix(head), read_items, load=True)):
                     return items
         return {}
 
     async def _write(self, conversation_id: str, work: Callable[[SessionLog], Awaitable[Result]]) -> Result:
-        async with self._order.lock(conversation_id):
+        async with self._tenant.order.lock(conversation_id):
             return await self._transact(conversation_id, work)
 
     async def _transact(
         self, conversation_id: str, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False
     ) -> Result:
-        return await self._logs.transact(f"{segment(conversation_id)}/", work, load=load)
+        return await self._tenant.logs.transact(f"{segment(conversation_id)}/", work, load=load)
 
 
 async def _expect(log: SessionLog, conversation_id: str, revision: str | None) -> ConversationRecord | None:

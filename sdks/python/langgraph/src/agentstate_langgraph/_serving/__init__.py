@@ -22,6 +22,9 @@ def run_graph(
     ``interrupt`` into questions, and returns the text of the last message, or the graph's output if that has no
     ``messages``. ``config`` and ``context`` are values, or functions of the run that each attempt calls. Each chunk of
     a mode in ``stream_mode`` becomes the output ``{"mode": ..., "data": ...}``.
+
+    In a pool, give the checkpointer and an ``AgentStateStore`` the pattern of the runs. One graph then serves all
+    tenants. The handler wraps the node caches of the graph and its subgraphs, so that each tenant has its own entries.
     """
     # The saver and the store work without the package langgraph.
     from .attempt import Attempt

@@ -17,6 +17,7 @@ from .._connection import result
 from .._json import plain
 from .._readable_fields import texts_of
 from ..saver import AgentStateSaver
+from ..store import AgentStateStore
 from .checkpoints import RunCheckpoints
 from .closing import close_turn, messages_in
 from .early_questions import EarlyQuestions
@@ -24,6 +25,7 @@ from .output import Output
 from .position import Position, is_edit, own_position, position_of
 from .steps import RUN, Steps
 from .tasks import STORED_GRAPHS, CallSections
+from .tenants import separate_caches
 from .thread import Thread, UnreadableState
 
 _LOG = logging.getLogger("agentstate")
@@ -36,7 +38,13 @@ class Attempt:
     def __init__(self, graph: Any, run: RunContext | AsyncRunContext, modes: Set[str]) -> None:
         saver: AgentStateSaver = graph.checkpointer
         if (namespace := saver._connection.namespace.name) != run.namespace:
-            raise ValueError(f"the checkpointer uses the namespace {namespace!r}; use {run.namespace!r}, as the runs")
+            problem = f"the checkpointer uses the namespace {namespace!r}"
+            problem += f"; use {run.pattern or run.namespace!r}, as the runs"
+            raise RunFailed(problem) if run.pattern else ValueError(problem)
+        # This checks the store before the graph starts, because a tool would pass the error to the model.
+        store = graph.store._for_current_run() if isinstance(graph.store, AgentStateStore) else graph.store
+        if run.pattern:
+            separate_caches(graph)
         self._run = run
         self._modes = modes
         self._steps = Steps(run)
@@ -44,7 +52,7 @@ class Attempt:
         saver = saver.fenced_by(run.thread, run.lease)
         saver._checkpoints = self._checkpoints = RunCheckpoints(saver._checkpoints, run.lease.token, self._output.flush)
         saver._observer = self._steps
-        self._graph = graph.copy({"checkpointer": saver})
+        self._graph = graph.copy({"checkpointer": saver, "store": store})
         self._thread = Thread(self._graph, run)
 
     async def advance(self, config: Any, context: Any) -> Any:
@@ -161,10 +169,11 @@ class Attempt:
             if answer is None:
                 unanswered[ids[one.id]] = data
             elif answer.data != data:
-                _LOG.warning("run %r: the value of an answered interrupt has changed. %s", run.id, _SAFE_PATTERN)
+                problem = "the value of an answered interrupt has changed"
+                _LOG.warning("run %r in %r: %s. %s", run.id, run.namespace, problem, _SAFE_PATTERN)
         for node in self._output.nodes_with_model_calls(position.interrupted_tasks()):
             problem = "calls a model before an interrupt, whose value can change when the node runs again"
-            _LOG.warning("run %r: node %r %s. %s", run.id, node, problem, _SAFE_PATTERN)
+            _LOG.warning("run %r in %r: node %r %s. %s", run.id, run.namespace, node, problem, _SAFE_PATTERN)
         if unanswered:
             await result(run.ask_many(unanswered, suspend=True))
         return Command(resume={one.id: run.answers[ids[one.id]] for one in interrupts})

@@ -65,4 +65,5 @@ class EarlyQuestions:
                 if questions := {id: plain(value) for id, value in values.items() if id not in run.answers}:
                     await result(run.ask_many(questions, suspend=True))
             except Exception as error:
-                _LOG.warning("run %r: an interrupt becomes a question only at the end of its step: %r", run.id, error)
+                problem = "an interrupt becomes a question only at the end of its step"
+                _LOG.warning("run %r in %r: %s: %r", run.id, run.namespace, problem, error)

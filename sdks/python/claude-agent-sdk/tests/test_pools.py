@@ -1,0 +1,18 @@
+"""Goal: one store serves the tenants of a pool, each with its own transcripts. Method: they use the same ids."""
+
+from agentstate import AsyncClient
+from agentstate_claude_agent_sdk import AgentStateSessionStore
+from pools import Pool
+
+
+async def test_a_store_follows_the_run():
+    async with AsyncClient() as client:
+        pool, key = Pool(), {"project_key": "project", "session_id": "session"}
+        store = AgentStateSessionStore(client, pool.pattern)
+
+        async def handle(run):
+            await store.append(key, [{"type": "note", "uuid": run.input[-1], "text": run.input}])
+            return [entry["text"] for entry in await store.load(key)]
+
+        async with pool.serving(client, handle):
+            assert await pool.outputs() == [["a1", "a2"], ["b1", "b2"]]

@@ -1,0 +1,73 @@
+"""Goal: one graph serves the tenants of a pool, and mixes none of their data. Method: they use the same ids."""
+
+import operator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Annotated, TypedDict
+
+import pytest
+from agentstate import ConfigurationError, current_run
+from agentstate_langgraph import AgentStateSaver, AgentStateStore, run_graph
+from langgraph.cache.memory import InMemoryCache
+from langgraph.graph import START, StateGraph
+from langgraph.store.base import BaseStore
+from langgraph.types import CachePolicy
+from pools import Pool
+
+
+class State(TypedDict):
+    said: Annotated[list[str], operator.add]
+    remembered: list[str]
+    cached: str
+
+
+def graph_of(saver, store):
+    def remember(state: State, store: BaseStore):
+        # This thread lacks the context of the run.
+        with ThreadPoolExecutor(1) as executor:
+            executor.submit(store.put, ("notes",), state["said"][-1], {}).result()
+        return {"remembered": [item.key for item in store.search(("notes",))]}
+
+    def look_up(state: State):
+        return {"cached": current_run().namespace[-1]}
+
+    inner = StateGraph(State).add_node(look_up, cache_policy=CachePolicy(key_func=lambda state: "same"))
+    subgraph = inner.add_edge(START, "look_up").compile(cache=InMemoryCache())
+    builder = (
+        StateGraph(State)
+        .add_node(remember)
+        .add_node("inner", lambda state: {"cached": subgraph.invoke(state)["cached"]})
+    )
+    return builder.add_edge(START, "remember").add_edge("remember", "inner").compile(checkpointer=saver, store=store)
+
+
+async def test_checkpoints_memories_and_cache_entries_stay_with_their_tenant(either, client):
+    pool = Pool()
+    saver, store = AgentStateSaver(either, pool.pattern), AgentStateStore(either, pool.pattern)
+    async with pool.serving(either, run_graph(graph_of(saver, store))):
+        outputs = await pool.outputs(lambda text: {"said": [text]})
+    for tenant, output in zip("ab", outputs, strict=True):
+        said = [f"{tenant}1", f"{tenant}2"]
+        assert output == {"said": said, "remembered": said, "cached": tenant}
+        assert [item.key for item in AgentStateStore(client, pool.prefix + tenant).search(("notes",))] == said
+    with pytest.raises(ConfigurationError, match="outside a run, create one with a tenant's namespace"):
+        await saver.aget_tuple({"configurable": {"thread_id": "chat"}})
+
+
+@pytest.mark.parametrize(
+    ("of_saver", "of_store", "is_shared", "error"),
+    [
+        ("fixed", "*", False, "the checkpointer uses the namespace"),
+        ("fixed", "*", True, "the checkpointer uses the namespace"),
+        ("*", "fixed", False, "the store uses the namespace"),
+        ("*", "b*", False, "use a pattern that matches all runs"),
+        ("*", "fixed", True, None),
+    ],
+)
+async def test_only_a_shared_store_can_have_another_namespace(client, of_saver, of_store, is_shared, error):
+    pool = Pool()
+    saver = AgentStateSaver(client, pool.prefix + of_saver, shared=is_shared)
+    store = AgentStateStore(client, pool.prefix + of_store, shared=is_shared)
+    async with pool.serving(client, run_graph(graph_of(saver, store))):
+        run = await pool.turn("a", {"said": ["hello"]})
+    assert error in run.error if error else run.status == "done"
+    assert client.count(pool.prefix + "fixed") == (0 if error else 1)
