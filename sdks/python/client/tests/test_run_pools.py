@@ -230,14 +230,14 @@ def test_slow_tenants_hold_up_no_reports_of_others(kind, url, client, prefix):
 @pytest.mark.parametrize("name", ["*", "a"])
 def test_max_running_holds_a_waking_handler_back(kind, name, url, client, prefix):
     runs, steps = client.runs(prefix + "a"), []
-    may_end, is_held_back = threading.Event(), threading.Event()
+    may_end, refusals = threading.Event(), []
     client.set_settings(prefix + "a", {"max_running": 1})
     assert client.get_settings(prefix + "a").max_running == 1
 
     async def disturb(request, send):
         response = await send()
-        if b'"held_back":true' in response.content:
-            is_held_back.set()
+        if b'"held_back":true' in response.content or b'"hand_over"' in (request.content or b""):
+            refusals.append(request)
         return response
 
     async def parent(run):
@@ -256,7 +256,7 @@ def test_max_running_holds_a_waking_handler_back(kind, name, url, client, prefix
         runs.send("other", "blocks", agent="child")
         until("the other run", lambda: steps)
         runs.answer("same", "ok?", True)
-        assert is_held_back.wait(DEADLINE)
+        until("a second wake, or the handover", lambda: len(refusals) > 1)
         may_end.set()
         assert (ended(client, waiting).attempts, steps) == (1, ["began", "ended", "paid"])
 
