@@ -71,6 +71,10 @@ export function chatRoute(
     throw new TypeError(
       'chatRoute needs the option authorize; pass a function that returns true if the user may use the chat',
     );
+  if (options.namespace?.endsWith('*'))
+    throw new TypeError(
+      'chatRoute needs one namespace, but has a pattern; create a route for the tenant of each request',
+    );
   const route = new Route(client, options);
   return (request) => route.respond(request);
 }

@@ -23,7 +23,8 @@ type ChatContext = RunContext<ChatInput>;
 
 /**
  * Returns a handler for `runs.serve`, which answers the messages of a `chatRoute` with `streamText`. `answer` has the
- * options of `streamText`, is a `ToolLoopAgent`, or returns either for a run, whose `thread` is the id of the chat.
+ * options of `streamText`, is a `ToolLoopAgent`, or returns either for a run, whose `thread` is the id of the chat. The
+ * chat is in the namespace of the run, so one handler serves all tenants of a pool.
  */
 export function runChat<Tools extends ToolSet, Context = unknown>(
   client: Client,

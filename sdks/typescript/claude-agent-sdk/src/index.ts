@@ -12,6 +12,7 @@ import {
   CallOrder,
   type HeadBody,
   LATEST,
+  NamespaceScope,
   refuseOddNumber,
   segment,
   type SessionLog,
@@ -33,8 +34,13 @@ const SUMMARY_CHARACTERS = 32_768;
 
 /** Options of {@link AgentStateSessionStore}. */
 export interface AgentStateSessionStoreOptions {
-  /** The namespace of the transcripts. Default `claude-agent-sdk`. */
+  /**
+   * The namespace of the transcripts. Default `claude-agent-sdk`. With a pattern, such as `t/eu/*`, each call uses the namespace of
+   * the current run, and a call outside a run throws.
+   */
   readonly namespace?: string;
+  /** Lets all tenants of a pool use this one namespace. Default: a pool's run in another namespace fails. */
+  readonly shared?: boolean;
   /** A session expires with all its subpaths after this time without an append to any of them. Default: never. */
   readonly ttlMinutes?: number;
 }
@@ -55,16 +61,32 @@ interface TranscriptIndex {
 
 /** Stores the transcripts of the Claude Agent SDK, so that any machine can resume them. Pass it as `sessionStore`. */
 export class AgentStateSessionStore implements SessionStore {
-  private readonly objects: Namespace;
-  private readonly logs: SessionLogs;
+  private readonly tenants: NamespaceScope<SessionLogs>;
   private readonly order = new CallOrder();
-  /** By prefix, least recently used first. */
+  /** By namespace and prefix, least recently used first. */
   private readonly indexes = new Map<string, TranscriptIndex>();
 
-  constructor(client: Client, options: AgentStateSessionStoreOptions = {}) {
-    const { ttlMinutes } = options;
-    this.objects = client.namespace(options.namespace ?? 'claude-agent-sdk');
-    this.logs = new SessionLogs(client, this.objects.name, { framework: 'claude-agent-sdk', ttlMinutes });
+  constructor(
+    private readonly client: Client,
+    options: AgentStateSessionStoreOptions = {},
+  ) {
+    const { namespace = 'claude-agent-sdk', ttlMinutes, shared } = options;
+    const create = (name: string): SessionLogs =>
+      new SessionLogs(client, name, { framework: 'claude-agent-sdk', ttlMinutes });
+    this.tenants = new NamespaceScope(namespace, create, { subject: 'session store', shared });
+  }
+
+  private get logs(): SessionLogs {
+    return this.tenants.current;
+  }
+
+  private get objects(): Namespace {
+    return this.client.namespace(this.tenants.namespace());
+  }
+
+  /** Tenants can use the same keys. */
+  private inNamespace(path: string): string {
+    return `${this.tenants.namespace()}\n${path}`;
   }
 
   /** Appends entries of any size atomically, in call order. Drops those whose `uuid` the transcript already contains. */
@@ -123,7 +145,7 @@ export class AgentStateSessionStore implements SessionStore {
         `subpath is ${JSON.stringify(key.subpath)}; to delete the whole session, leave the property out`,
       );
     const prefix = `${sessionPath(key)}/`;
-    return this.order.run(sessionPath(key), async () => {
+    return this.order.run(this.inNamespace(sessionPath(key)), async () => {
       if (key.subpath) return void (await this.logs.delete(prefixOf(key)));
       const runsOf = await this.logs.endRuns(key.sessionId);
       await this.logs.settle(prefix);
@@ -146,7 +168,9 @@ export class AgentStateSessionStore implements SessionStore {
     load = false,
   ): Promise<Result> {
     const options = { load, main: mainPrefix(key) };
-    return this.order.run(sessionPath(key), () => this.logs.transact(prefixOf(key), work, options));
+    return this.order.run(this.inNamespace(sessionPath(key)), () =>
+      this.logs.transact(prefixOf(key), work, options),
+    );
   }
 
   private async heads(parent: string): Promise<StoredObject<HeadFields>[]> {
@@ -156,7 +180,7 @@ export class AgentStateSessionStore implements SessionStore {
 
   /** Returns the index of the whole snapshot. Reads only the chunks that the cached index lacks. */
   private async indexOf(key: SessionKey, log: SessionLog): Promise<TranscriptIndex> {
-    const prefix = prefixOf(key);
+    const prefix = this.inNamespace(prefixOf(key));
     const { generation } = log;
     let index = this.indexes.get(prefix);
     if (index?.generation !== generation || index.length > log.length)

@@ -236,3 +236,25 @@ test('an erasure includes the sessions that children have created', async () => 
   await open().erase(KEY);
   expect(await client.prefixes(namespace, { prefix: 'p/' }).all()).toEqual(['shared']);
 });
+
+test('one store serves the tenants of a pool, even if one is a fork of the other', async () => {
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  const storeOf = (name: string) => new AgentStateSessionStore(client, { namespace: `${namespace}/${name}` });
+  const store = storeOf('*');
+  void client
+    .runs<string>(`${namespace}/*`)
+    .serve(({ input }) => store.append(KEY, entries(input)), { signal: stop.signal });
+  const append = async (name: string, uuid: string) => {
+    const runs = client.runs(`${namespace}/${name}`);
+    await runs.wait((await runs.send('t', uuid)).id);
+  };
+  await append('a', 'first');
+  await client.fork(`${namespace}/a`, `${namespace}/b`);
+  await storeOf('b').append(KEY, entries('own'));
+  await append('a', 'second');
+  await append('b', 'second');
+  expect(await storeOf('a').load(KEY)).toEqual(entries('first', 'second'));
+  expect(await storeOf('b').load(KEY)).toEqual(entries('first', 'own', 'second'));
+  await expect(store.load(KEY)).rejects.toThrow('only in a run');
+});

@@ -98,17 +98,17 @@ export interface Base {
   readonly said: Said | undefined;
 }
 
-/** The last used checkpoint of each scope. It saves a read before each write; reads never use it. */
-class RecentCheckpoints {
+/** The last used checkpoint of each scope, for all tenants. It saves a read before each write; reads never use it. */
+export class RecentCheckpoints {
   private readonly entries = new Map<string, { base: Base; bytes: number }>();
   private bytes = 0;
 
-  get(scope: Scope): Base | undefined {
-    return this.entries.get(checkpointPrefix(scope))?.base;
+  get(namespace: string, scope: Scope): Base | undefined {
+    return this.entries.get(`${namespace}\n${checkpointPrefix(scope)}`)?.base;
   }
 
-  set(scope: Scope, base: Base): void {
-    const key = checkpointPrefix(scope);
+  set(namespace: string, scope: Scope, base: Base): void {
+    const key = `${namespace}\n${checkpointPrefix(scope)}`;
     this.drop(key);
     const bytes = base.values.reduce(
       (sum, one) => sum + one.bytes.length + CACHE_ENTRY_BYTES,
@@ -188,7 +188,7 @@ export class Checkpoints {
 
   constructor(
     readonly heads: Heads,
-    readonly recent: RecentCheckpoints = new RecentCheckpoints(),
+    readonly recent: RecentCheckpoints,
   ) {
     this.objects = heads.objects;
     this.changes = new Changes(heads);
@@ -196,7 +196,13 @@ export class Checkpoints {
 
   put(draft: Draft): Promise<void> {
     return repeated(async (isFirst) =>
-      this.putOn(await this.baseOf(draft, isFirst ? this.recent.get(draft.address) : undefined), draft),
+      this.putOn(
+        await this.baseOf(
+          draft,
+          isFirst ? this.recent.get(this.objects.namespace.name, draft.address) : undefined,
+        ),
+        draft,
+      ),
     );
   }
 
@@ -232,7 +238,14 @@ export class Checkpoints {
     const size = values.reduce((sum, { bytes }) => sum + bytes.length, 0);
     const news = address.checkpoint_ns ? {} : { ...draft.news, checkpoint_id: address.checkpoint_id, size };
     const commit_seq = await this.changes.store({ scope: address, last, first, streams, news });
-    this.recent.set(address, { id, commit_seq, values, parts, bundles, said: text?.said });
+    this.recent.set(this.objects.namespace.name, address, {
+      id,
+      commit_seq,
+      values,
+      parts,
+      bundles,
+      said: text?.said,
+    });
   }
 
   /** Stores the writes of one call as one object. Its checkpoint need not exist yet. */
@@ -340,7 +353,7 @@ export class Checkpoints {
       found.bundles.get(bundleId(body.thread_id, number))?.ids ?? [];
     const parts = bundled(body, body.values, known);
     const base: Base = { id, commit_seq, values, parts, bundles: [idsIn(0), idsIn(1)], said: body.said };
-    this.recent.set(body, base);
+    this.recent.set(this.objects.namespace.name, body, base);
     return base;
   }
 

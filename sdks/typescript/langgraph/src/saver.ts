@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { Client, type Erasure, type ErasureOptions, type Fence, type Runs } from '@agentstate/client';
-import { CallOrder, endRuns } from '@agentstate/client/session-log';
+import { CallOrder, endRuns, NamespaceScope } from '@agentstate/client/session-log';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
   BaseCheckpointSaver,
@@ -26,6 +26,7 @@ import {
   type DraftChannel,
   Checkpoints,
   type Found,
+  RecentCheckpoints,
   type Serialized,
 } from './checkpoints.js';
 import { deleteThread } from './deletion.js';
@@ -63,8 +64,13 @@ const SPECIAL_INDEXES = new Map(Object.entries(WRITES_IDX_MAP));
 
 /** Options of {@link AgentStateSaver}. */
 export interface SaverOptions {
-  /** The AgentState namespace of all threads. Default `langgraph`. */
+  /**
+   * The AgentState namespace of all threads. Default `langgraph`. With a pattern, such as `t/eu/*`, each call uses the namespace of
+   * the current run, and a call outside a run throws.
+   */
   readonly namespace?: string;
+  /** Lets all tenants of a pool use this one namespace. Default: a pool's run in another namespace fails. */
+  readonly shared?: boolean;
   /** Converts values to bytes. Default: LangGraph's serializer, extended by `bigint`, NaN and Infinity. */
   readonly serde?: SerializerProtocol;
   /** A thread expires as a whole after this time without a write. Default: never. */
@@ -73,14 +79,19 @@ export interface SaverOptions {
   readonly keepLast?: number;
 }
 
+/** The parts of a checkpointer that belong to one namespace. */
+interface Tenant {
+  readonly checkpoints: Checkpoints;
+  readonly backfill: Backfill;
+  readonly order: CallOrder;
+  readonly written: WrittenMessages;
+}
+
 /** A LangGraph checkpointer. Each write is durable on a quorum when it resolves. */
 export class AgentStateSaver extends BaseCheckpointSaver {
   private readonly client: Client;
   private readonly options: SaverOptions;
-  private checkpoints: Checkpoints;
-  private backfill: Backfill;
-  private order = new CallOrder();
-  private readonly written = new WrittenMessages();
+  private tenants: NamespaceScope<Tenant>;
   /** The default serializer. Any other one may encrypt. */
   private plainSerde: SerializerProtocol;
 
@@ -93,15 +104,28 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     this.client = typeof client === 'string' ? new Client(client) : client;
     this.plainSerde = keepingNumbers(this.serde);
     this.serde = serde ?? this.plainSerde;
-    const objects = new ThreadObjects(this.client, this.client.namespace(namespace));
     const ownType = async (): Promise<string> => (await this.serde.dumpsTyped({}))[0];
-    this.checkpoints = new Checkpoints(new Heads(objects, new Expiry(ttlMinutes), ownType));
-    this.backfill = new Backfill(this.checkpoints, (found) => this.describe(found));
+    const expiry = new Expiry(ttlMinutes);
+    const recent = new RecentCheckpoints();
+    this.tenants = this.scopeFor(namespace, (name) => {
+      const objects = new ThreadObjects(this.client, this.client.namespace(name));
+      const checkpoints = new Checkpoints(new Heads(objects, expiry, ownType), recent);
+      const backfill = new Backfill(checkpoints, (found) => this.describe(found));
+      return { checkpoints, backfill, order: new CallOrder(), written: new WrittenMessages() };
+    });
   }
 
-  /** The AgentState namespace of all threads. */
+  /** The AgentState namespace of all threads, or the pattern. */
   get namespace(): string {
-    return this.checkpoints.objects.namespace.name;
+    return this.tenants.name;
+  }
+
+  private get checkpoints(): Checkpoints {
+    return this.tenants.current.checkpoints;
+  }
+
+  private scopeFor(namespace: string, create: (namespace: string) => Tenant): NamespaceScope<Tenant> {
+    return new NamespaceScope(namespace, create, { subject: 'checkpointer', shared: this.options.shared });
   }
 
   /** Creates a checkpointer from the URL of a node. */
@@ -141,7 +165,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
 
   /** The runs of this namespace. @internal */
   runs(): Runs {
-    return this.client.runs(this.namespace);
+    return this.client.runs(this.tenants.namespace());
   }
 
   /** Returns the `checkpoint_ns` of the root graph, and of the subgraphs that have written after it. @internal */
@@ -190,7 +214,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
 
   /** Returns the threads that match all conditions, the one with the latest write first. */
   async listThreads(options: ListThreadsOptions = {}): Promise<ThreadSummary[]> {
-    await this.backfill.ensure();
+    await this.tenants.current.backfill.ensure();
     return listThreads(this.checkpoints.objects, options);
   }
 
@@ -199,7 +223,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     words: string,
     { limit = 10 }: { readonly limit?: number } = {},
   ): Promise<ThreadMatch[]> {
-    await this.backfill.ensure();
+    await this.tenants.current.backfill.ensure();
     return searchThreads(
       this.checkpoints.objects,
       words,
@@ -213,7 +237,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
    * cannot read. Workers can keep running. After a failure, call it again.
    */
   backfillThreads(): Promise<number> {
-    return this.backfill.run();
+    return this.tenants.current.backfill.run();
   }
 
   private async describe(found: Found): Promise<Description> {
@@ -287,7 +311,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
       return { channel, version, isChanged, serialize: () => Promise.resolve(serialized) };
     });
     const opaque = this.serde !== this.plainSerde;
-    const list = this.written.after(address.thread_id, parent, values['messages']);
+    const list = this.tenants.current.written.after(address.thread_id, parent, values['messages']);
     const messages = !opaque && !address.checkpoint_ns ? list : undefined;
     const news = this.newsOf(checkpoint.id, values, { ...config.metadata, ...metadata }, messages);
     const texts = textsOf(messages);
@@ -314,7 +338,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     taskPath = '',
   ): Promise<void> {
     const address = { ...scopeOf(config), checkpoint_id: required(config, 'checkpoint_id') };
-    this.written.add(address, `${taskPath}\0${taskId}`, writes);
+    this.tenants.current.written.add(address, `${taskPath}\0${taskId}`, writes);
     const serialized = writes.map(async ([channel, value], index) => ({
       channel,
       index: SPECIAL_INDEXES.get(channel) ?? index,
@@ -330,13 +354,15 @@ export class AgentStateSaver extends BaseCheckpointSaver {
 
   /** Puts wait for the earlier deletions of their thread, but not for each other, so that they can share a commit. */
   private afterDeletions<Result>(config: RunnableConfig, put: () => Promise<Result>): Promise<Result> {
-    return this.order.run(threadPrefix(scopeOf(config).thread_id) + randomUUID(), put);
+    return this.tenants.current.order.run(threadPrefix(scopeOf(config).thread_id) + randomUUID(), put);
   }
 
   /** An aborted run leaves its last puts running, and they must not restore a deleted thread. */
   private async afterWrites(threadId: string, deletion: () => Promise<void>): Promise<void> {
     const prefix = threadPrefix(threadId);
-    await this.order.run({ prefix }, () => this.checkpoints.objects.unsettled.settle(prefix).then(deletion));
+    await this.tenants.current.order.run({ prefix }, () =>
+      this.checkpoints.objects.unsettled.settle(prefix).then(deletion),
+    );
   }
 
   /** Deletes all checkpoints, values and writes of a thread, and ends its runs. After a failure, call it again. */
@@ -483,13 +509,17 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   }
 
   private ownedBy(ownership: Ownership): AgentStateSaver {
-    const { objects, heads, recent } = this.checkpoints;
+    const tenant = this.tenants.current;
+    const { objects, heads, recent } = tenant.checkpoints;
     const saver = new AgentStateSaver(this.client, { ...this.options, serde: this.serde });
     const owned = new ThreadObjects(this.client, objects.namespace, ownership);
-    saver.checkpoints = new Checkpoints(new Heads(owned, heads.expiry, heads.ownType), recent);
+    const checkpoints = new Checkpoints(new Heads(owned, heads.expiry, heads.ownType), recent);
+    saver.tenants = this.scopeFor(objects.namespace.name, () => ({
+      ...tenant,
+      checkpoints,
+      written: new WrittenMessages(),
+    }));
     saver.plainSerde = this.plainSerde;
-    saver.backfill = this.backfill;
-    saver.order = this.order;
     return saver;
   }
 

@@ -1,5 +1,5 @@
-import { Client } from '@agentstate/client';
-import { CallOrder } from '@agentstate/client/session-log';
+import { Client, currentRun } from '@agentstate/client';
+import { CallOrder, NamespaceScope } from '@agentstate/client/session-log';
 import {
   BaseStore,
   type IndexConfig,
@@ -32,8 +32,13 @@ export interface TtlOptions {
 
 /** Options of {@link AgentStateStore}. */
 export interface StoreOptions {
-  /** The AgentState namespace of all items. Default `langgraph-store`. */
+  /**
+   * The AgentState namespace of all items. Default `langgraph-store`. With a pattern, such as `t/eu/*`, each call uses the namespace of
+   * the current run, and a call outside a run throws.
+   */
   readonly namespace?: string;
+  /** Lets all tenants of a pool use this one namespace. Default: a pool's run in another namespace fails. */
+  readonly shared?: boolean;
   /** Enables semantic search. Without it, `search` ignores its `query`. */
   readonly index?: IndexConfig;
   /** The expiry of items. */
@@ -42,12 +47,17 @@ export interface StoreOptions {
   readonly order?: 'id' | 'newest';
 }
 
+/** The parts of a store that belong to one AgentState namespace. */
+interface Tenant {
+  readonly order: CallOrder;
+  readonly items: Items;
+  readonly vectors: VectorIndex;
+  readonly pageEnds: PageEnds;
+}
+
 /** A LangGraph store: JSON items in hierarchical namespaces, shared by all threads. */
 export class AgentStateStore extends BaseStore {
-  private readonly order = new CallOrder();
-  private readonly items: Items;
-  private readonly vectors: VectorIndex;
-  private readonly pageEnds: PageEnds = new Map();
+  private readonly tenants: NamespaceScope<Tenant>;
 
   /** Creates a store from a client, or from the URL of a node. */
   constructor(
@@ -58,8 +68,27 @@ export class AgentStateStore extends BaseStore {
     const { order = 'id', index } = options;
     if (!['id', 'newest'].includes(order)) throw new Error(`unknown order ${order}; use 'id' or 'newest'`);
     const client = typeof clientOrUrl === 'string' ? new Client(clientOrUrl) : clientOrUrl;
-    this.items = new Items(client.namespace(options.namespace ?? 'langgraph-store'));
-    this.vectors = new VectorIndex(client, this.items.objects.name, index?.dims ?? 0);
+    const create = (namespace: string): Tenant => ({
+      order: new CallOrder(),
+      items: new Items(client.namespace(namespace)),
+      vectors: new VectorIndex(client, namespace, index?.dims ?? 0),
+      pageEnds: new Map(),
+    });
+    const { namespace = 'langgraph-store', shared } = options;
+    this.tenants = new NamespaceScope(namespace, create, { subject: 'store', shared });
+  }
+
+  private get items(): Items {
+    return this.tenants.current.items;
+  }
+
+  private get vectors(): VectorIndex {
+    return this.tenants.current.vectors;
+  }
+
+  /** Throws `RunFailed` if the current run must not use this store. @internal */
+  checkRun(): void {
+    this.tenants.namespace();
   }
 
   /** Creates a store from the URL of a node. */
@@ -69,10 +98,11 @@ export class AgentStateStore extends BaseStore {
 
   /**
    * Prepares semantic search. The first put or search with a vector calls it if necessary. With an admin token, nodes keep the vector
-   * index ready. With any other, they build it for a search.
+   * index ready. With any other, they build it for a search. With a pattern, it does nothing outside a run.
    */
   async setup(): Promise<void> {
-    if (this.options.index) await this.vectors.setup();
+    const hasNamespace = !this.tenants.isPattern || currentRun() !== undefined;
+    if (this.options.index && hasNamespace) await this.vectors.setup();
   }
 
   /** Creates or replaces an item. `ttl` is in minutes; with `null`, the item never expires. */
@@ -111,13 +141,14 @@ export class AgentStateStore extends BaseStore {
   ): Promise<void> {
     const { namespace, key, index: paths } = operation;
     const prefix = itemPrefix(operation);
-    if (operation.value === null) return this.order.run(prefix, () => this.items.delete(operation));
+    if (operation.value === null)
+      return this.tenants.current.order.run(prefix, () => this.items.delete(operation));
     if (operation.value === undefined)
       throw new Error(
         `the value of item ${JSON.stringify(key)} is undefined; pass an object, or call delete`,
       );
     const value = asJson(operation.value, true) as Fields['value'];
-    await this.order.start(prefix, async (turn) => {
+    await this.tenants.current.order.start(prefix, async (turn) => {
       const [draft, vectors] = await this.embed({ namespace, key, value }, paths);
       const encoded = await Promise.all(vectors.map((vector) => this.vectors.encode(vector)));
       await turn;
@@ -165,7 +196,9 @@ export class AgentStateStore extends BaseStore {
   private hits(search: Search, vector: number[] | undefined, slice: Slice): Promise<Hit[]> {
     // A vector of zeros is equally far from all items, and the server rejects it.
     if (vector?.some(Boolean)) return search.nearest(this.vectors, vector, slice);
-    return this.options.order === 'newest' ? search.newest(slice) : search.byId(slice, this.pageEnds);
+    return this.options.order === 'newest'
+      ? search.newest(slice)
+      : search.byId(slice, this.tenants.current.pageEnds);
   }
 
   /** Returns the item of an object, and restarts its time to live. */

@@ -23,7 +23,8 @@ export interface RunAgentOptions<Context = unknown> extends Omit<
 
 /**
  * Returns a handler for `runs.serve`. A run's input is the user's message, and its thread is the session. The handler emits
- * the model's text, asks for the approvals of tools, and returns the final output.
+ * the model's text, asks for the approvals of tools, and returns the final output. The session is in the namespace of the
+ * run, so one handler serves all tenants of a pool.
  */
 export function runAgent<Context = unknown>(
   agent: AnyAgent,

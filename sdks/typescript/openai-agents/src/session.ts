@@ -1,11 +1,12 @@
 import { Buffer } from 'node:buffer';
 import { createHash, randomUUID } from 'node:crypto';
-import type { Client, Erasure, ErasureOptions, Namespace } from '@agentstate/client';
+import type { Client, Erasure, ErasureOptions } from '@agentstate/client';
 import {
   backfillLogs,
   CallOrder,
   type Change,
   LATEST,
+  NamespaceScope,
   refuseOddNumber,
   segment,
   type SessionLog,
@@ -25,8 +26,13 @@ import { summaryOf } from './summary.js';
 export interface AgentStateSessionOptions {
   /** Identifies the conversation; any string. Default: a random UUID. */
   readonly sessionId?: string;
-  /** The namespace of the sessions. Default `openai-agents`. */
+  /**
+   * The namespace of the sessions. Default `openai-agents`. With a pattern, such as `t/eu/*`, each call uses the namespace of
+   * the current run, and a call outside a run throws.
+   */
   readonly namespace?: string;
+  /** Lets all tenants of a pool use this one namespace. Default: a pool's run in another namespace fails. */
+  readonly shared?: boolean;
   /** The session expires as a whole after this time without a write. Default: never. */
   readonly ttlMinutes?: number;
 }
@@ -36,18 +42,25 @@ export interface AgentStateSessionOptions {
  * use the same session id. Calls on one instance take effect in the order in which they were made.
  */
 export class AgentStateSession implements SessionHistoryTransactionAwareSession {
-  private readonly objects: Namespace;
-  private readonly logs: SessionLogs;
+  private readonly tenants: NamespaceScope<SessionLogs>;
   private readonly sessionId: string;
   private readonly prefix: string;
   private readonly order = new CallOrder();
 
-  constructor(client: Client, options: AgentStateSessionOptions = {}) {
-    const { ttlMinutes } = options;
-    this.objects = client.namespace(options.namespace ?? 'openai-agents');
-    this.logs = new SessionLogs(client, this.objects.name, { framework: 'openai-agents', ttlMinutes });
+  constructor(
+    private readonly client: Client,
+    options: AgentStateSessionOptions = {},
+  ) {
+    const { namespace = 'openai-agents', ttlMinutes, shared } = options;
+    const create = (name: string): SessionLogs =>
+      new SessionLogs(client, name, { framework: 'openai-agents', ttlMinutes });
+    this.tenants = new NamespaceScope(namespace, create, { subject: 'session', shared });
     this.sessionId = options.sessionId ?? randomUUID();
     this.prefix = `${segment(this.sessionId)}/`;
+  }
+
+  private get logs(): SessionLogs {
+    return this.tenants.current;
   }
 
   /** Returns the id with which another instance can continue the conversation. */
@@ -87,8 +100,8 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
     return this.logs.erase(this.prefix, { ...options, runsOf });
   }
 
-  private clear(): Promise<string | undefined> {
-    return this.order.run(this.prefix, async () => {
+  private async clear(): Promise<string | undefined> {
+    return this.order.run(this.tenants.namespace(), async () => {
       const runsOf = await this.logs.endRuns(this.sessionId);
       await this.logs.delete(this.prefix);
       return runsOf;
@@ -112,7 +125,7 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
     const body = fingerprint([transaction.type, expected, replacement]);
     await this.transact(async (log) => {
       const id = log.idOf(`operation/${segment(operationId)}`);
-      const [applied] = await this.objects.getMany([id], LATEST);
+      const [applied] = await this.client.getMany(this.tenants.namespace(), [id], LATEST);
       if (applied) {
         if (applied.body === body) return;
         throw new UserError(
@@ -126,8 +139,8 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
     });
   }
 
-  private transact<Result>(work: (log: SessionLog) => Promise<Result>, load = false): Promise<Result> {
-    return this.order.run(this.prefix, () => this.logs.transact(this.prefix, work, { load }));
+  private async transact<Result>(work: (log: SessionLog) => Promise<Result>, load = false): Promise<Result> {
+    return this.order.run(this.tenants.namespace(), () => this.logs.transact(this.prefix, work, { load }));
   }
 
   private async commit(log: SessionLog, change: Change): Promise<void> {

@@ -455,3 +455,39 @@ describe.each([60, 0])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
     expect(order).toHaveBeenCalledOnce();
   });
 });
+
+test('one agent and one session serve the tenants of a pool, each in its own namespace', async () => {
+  const prefix = `${randomUUID()}/`;
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  const sessionOf = (name: string, sessionId: string) =>
+    new AgentStateSession(client, { namespace: prefix + name, sessionId });
+  const notes = sessionOf('*', 'notes');
+  void client.runs(`${prefix}*`).serve(
+    {
+      chat: runAgent(new sdk.Agent({ name: 'shop', model: script(undefined, [DONE]) }), client),
+      notes: ({ namespace }) => notes.addItems([sdk.user(namespace)]),
+      fixed: () => sessionOf('a', 'notes').getItems(),
+    },
+    { concurrency: 4, signal: stop.signal, onError: () => undefined },
+  );
+  const finish = async (name: string, agent: string, input = '') => {
+    const runs = client.runs(prefix + name);
+    return runs.wait((await runs.send('chat', input, { agent })).id);
+  };
+  await Promise.all([
+    finish('a', 'chat', 'first'),
+    finish('b', 'chat', 'second'),
+    finish('a', 'notes'),
+    finish('b', 'notes'),
+  ]);
+  for (const [name, content] of [
+    ['a', 'first'],
+    ['b', 'second'],
+  ] as const) {
+    expect(await sessionOf(name, 'chat').getItems()).toMatchObject([{ content }, { role: 'assistant' }]);
+    expect(await sessionOf(name, 'notes').getItems()).toEqual([sdk.user(prefix + name)]);
+  }
+  expect(await finish('b', 'fixed')).toMatchObject({ status: 'failed', attempts: 1 });
+  await expect(notes.getItems()).rejects.toThrow('only in a run');
+});

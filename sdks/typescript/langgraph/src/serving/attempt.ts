@@ -13,6 +13,7 @@ import { Output } from './output.js';
 import { Position } from './position.js';
 import { RUN, Steps } from './steps.js';
 import { Tasks } from './tasks.js';
+import { checkSaver, checkStore, separateCaches } from './tenants.js';
 import { type Interrupt, isEdit, Thread, UnreadableState } from './thread.js';
 import { Timeouts } from './timeouts.js';
 
@@ -41,10 +42,7 @@ export class Attempt {
     private readonly run: RunContext,
     private readonly modes: readonly string[],
   ) {
-    if (saver.namespace !== run.namespace)
-      throw new Error(
-        `the checkpointer uses the namespace "${saver.namespace}"; use "${run.namespace}", as the runs`,
-      );
+    checkSaver(saver, run);
     const fenced = saver.fencedBy(run.thread, run.lease);
     // The claim is later than all writes of earlier attempts and runs.
     fenced.readFrom(run.lease.token);
@@ -52,10 +50,12 @@ export class Attempt {
     this.steps = new Steps(run, this.tasks, modes.length > 0);
     this.output = new Output(run, this.steps);
     this.thread = new Thread(graph, this.steps.observe(fenced), run);
+    if (run.pattern !== undefined) separateCaches(this.thread.graph);
     this.timeouts = new Timeouts(this.thread.graph, this.tasks, this.steps);
   }
 
   advance(config: Config): Promise<unknown> {
+    checkStore(this.thread.graph, config);
     // A stopped worker waits for this function, which `Steps` ends after the next stored step.
     return this.root.hold(
       this.run,
@@ -119,8 +119,16 @@ export class Attempt {
   ): Promise<{ interrupts: Interrupt[]; values: unknown }> {
     const { run, modes, steps, thread } = this;
     const configurable = { thread_id: run.thread, ...fork };
+    const streaming = new AbortController();
+    const abort = (): void => streaming.abort(run.signal.reason);
+    if (run.signal.aborted) abort();
+    run.signal.addEventListener('abort', abort);
     const config = {
-      ...mergeConfigs(given, { configurable, callbacks: [this.tasks, this.output], signal: run.signal }),
+      ...mergeConfigs(given, {
+        configurable,
+        callbacks: [this.tasks, this.output],
+        signal: streaming.signal,
+      }),
       ...(modes.includes('custom') && { writer: this.output.writer }),
       streamMode: [...new Set(['values', ...modes])],
       subgraphs: modes.length > 0,
@@ -146,6 +154,8 @@ export class Attempt {
     } catch (error) {
       throw await this.endOf(error);
     }
+    // After a step whose results were all cached, LangGraph turns a later abort into an unhandled rejection.
+    run.signal.removeEventListener('abort', abort);
     return { interrupts: [...interrupts.values()], values };
   }
 
@@ -170,7 +180,9 @@ export class Attempt {
     const ids = position.questionIds();
     const warn = (problem: string): void =>
       // eslint-disable-next-line no-console -- A handler has no logger, and the worker warns in the same way.
-      console.warn(`run ${JSON.stringify(run.id)}: ${problem}. ${SAFE_PATTERN}`);
+      console.warn(
+        `run ${JSON.stringify(run.id)} in ${JSON.stringify(run.namespace)}: ${problem}. ${SAFE_PATTERN}`,
+      );
     for (const node of this.output.nodesWithModelCalls(position.interruptedTasks))
       warn(
         `node "${node}" calls a model before an interrupt, whose value can change when the node runs again`,

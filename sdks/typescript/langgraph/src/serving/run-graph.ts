@@ -19,6 +19,8 @@ export interface RunGraphOptions {
  * namespace of the runs. The handler emits the model's tokens, turns `interrupt` into questions, and returns the text of
  * the last message, or the graph's output if that has no `messages`. `config` is a value, or a function of the run that
  * each attempt calls.
+ *
+ * In a pool, give the saver and the store the pattern as their `namespace`. One graph then serves all tenants.
  */
 export function runGraph(
   graph: Graph,

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { AgentStateError, NotFoundError, type Run, type RunContext, RunFailed } from '@agentstate/client';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import type { BaseChannel } from '@langchain/langgraph';
-import type { CheckpointTuple } from '@langchain/langgraph-checkpoint';
+import type { BaseCache, CheckpointTuple } from '@langchain/langgraph-checkpoint';
 import { COPY } from '../private-names.js';
 import type { AgentStateSaver } from '../saver.js';
 import type { Graph } from './graph.js';
@@ -22,6 +22,8 @@ export interface State {
 }
 export interface Pregel {
   readonly nodes: object;
+  readonly store?: unknown;
+  readonly cache?: BaseCache | undefined;
   readonly channels: Readonly<Record<string, BaseChannel>>;
   readonly outputChannels: string | readonly string[];
   readonly interruptBefore?: '*' | readonly string[];

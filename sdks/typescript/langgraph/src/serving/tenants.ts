@@ -1,0 +1,60 @@
+// Keeps the tenants of a pool apart, although they share one graph.
+import { currentRun, type RunContext, RunFailed } from '@agentstate/client';
+import { BaseCache, type CacheFullKey, type CacheNamespace } from '@langchain/langgraph-checkpoint';
+import type { AgentStateSaver } from '../saver.js';
+import { AgentStateStore } from '../store.js';
+import type { Pregel } from './thread.js';
+
+/** The lease of a run fences only the writes in its own namespace, so not even a `shared` checkpointer may use another. */
+export function checkSaver({ namespace }: AgentStateSaver, run: RunContext): void {
+  if (namespace === run.namespace || namespace.endsWith('*')) return;
+  const problem = `the checkpointer uses the namespace "${namespace}"; use "${run.pattern ?? run.namespace}", as the runs`;
+  throw run.pattern === undefined ? new Error(problem) : new RunFailed(problem);
+}
+
+/** Checks the store before the graph starts, because a tool would pass that error to the model. */
+export function checkStore(graph: Pregel, config: object): void {
+  const { store = graph.store } = config as Pick<Pregel, 'store'>;
+  if (store instanceof AgentStateStore) store.checkRun();
+}
+
+/** LangGraph ignores a cache in the config, so this replaces those of the graphs. Outside a pool, they work as before. */
+export function separateCaches(root: Pregel): void {
+  const subgraphs = Array.from(root.getSubgraphs(undefined, true), ([, subgraph]) => subgraph);
+  for (const graph of [root, ...subgraphs])
+    if (graph.cache && !(graph.cache instanceof TenantCache))
+      Object.assign(graph, { cache: new TenantCache(graph.cache) });
+}
+
+/** Empty outside a pool. */
+function tenantPrefix(): string {
+  const run = currentRun();
+  return run?.pattern === undefined ? '' : `${encodeURIComponent(run.namespace)}/`;
+}
+
+/** LangGraph's key of a node's result has only its input. This adds the tenant, and keeps `clearCache` working. */
+class TenantCache extends BaseCache {
+  constructor(private readonly cache: BaseCache) {
+    super(cache.serde);
+  }
+
+  async get(keys: CacheFullKey[]): Promise<{ key: CacheFullKey; value: unknown }[]> {
+    const found = await this.cache.get(keys.map((key) => this.keyOf(key)));
+    return found.map(({ key: [names, key], value }) => ({
+      key: [names, key.slice(tenantPrefix().length)],
+      value,
+    }));
+  }
+
+  set(pairs: { key: CacheFullKey; value: unknown; ttl?: number }[]): Promise<void> {
+    return this.cache.set(pairs.map((pair) => ({ ...pair, key: this.keyOf(pair.key) })));
+  }
+
+  clear(namespaces: CacheNamespace[]): Promise<void> {
+    return this.cache.clear(namespaces);
+  }
+
+  private keyOf([names, key]: CacheFullKey): CacheFullKey {
+    return [names, tenantPrefix() + key];
+  }
+}

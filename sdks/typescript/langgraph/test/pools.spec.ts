@@ -1,0 +1,90 @@
+// Goal: one graph serves all tenants of a pool, and none gets the data of another. Method: tenants use the same thread,
+// keys and inputs on a real node.
+import { randomUUID } from 'node:crypto';
+import { currentRun } from '@agentstate/client';
+import { AgentStateSaver, AgentStateStore, runGraph, type StoreOptions } from '@agentstate/langgraph';
+import { Annotation, interrupt, type LangGraphRunnableConfig, START, StateGraph } from '@langchain/langgraph';
+import { InMemoryCache } from '@langchain/langgraph-checkpoint';
+import { finish, THREAD, work } from './serving.js';
+import { client } from './threads.js';
+
+let prefix: string;
+beforeEach(() => void (prefix = `${randomUUID()}/`));
+
+const State = Annotation.Root({ cached: Annotation<string>(), remembered: Annotation<string[]>() });
+const tenant = (): string => currentRun()!.namespace.slice(prefix.length);
+
+async function remember(_: unknown, { store }: LangGraphRunnableConfig) {
+  interrupt('sure');
+  await store!.put(['notes'], tenant(), {});
+  return { remembered: (await store!.search(['notes'])).map(({ key }) => key) };
+}
+
+function graphOf(namespace: string, store: StoreOptions) {
+  let calls = 0;
+  return new StateGraph(State)
+    .addNode('look', () => ({ cached: `${tenant()} ${++calls}` }), { cachePolicy: { keyFunc: () => 'same' } })
+    .addNode('remember', remember)
+    .addEdge(START, 'look')
+    .addEdge('look', 'remember')
+    .compile({
+      checkpointer: new AgentStateSaver(client, { namespace }),
+      store: new AgentStateStore(client, store),
+      cache: new InMemoryCache(),
+    });
+}
+
+const turn = (name: string) => finish(client.runs(prefix + name), { cached: '' });
+
+test('the checkpoints, memories and cached results of tenants stay apart', async () => {
+  const pattern = `${prefix}*`;
+  const graph = graphOf(pattern, { namespace: pattern });
+  work(pattern, runGraph(graph), { concurrency: 4 });
+  expect((await turn('a')).output).toEqual({ cached: 'a 1', remembered: ['a'] });
+  const runs = await Promise.all([turn('a'), turn('b')]);
+  expect(runs.map(({ output }) => output)).toEqual([
+    { cached: 'a 1', remembered: ['a'] },
+    { cached: 'b 2', remembered: ['b'] },
+  ]);
+  const own = graphOf(`${prefix}b`, {});
+  expect((await own.getState(THREAD)).values).toEqual({ cached: 'b 2', remembered: ['b'] });
+  await expect(graph.getState(THREAD)).rejects.toThrow(/only in a run.*namespace/);
+});
+
+test('the cache of a subgraph separates tenants, too', async () => {
+  const subgraph = new StateGraph(State)
+    .addNode('look', () => ({ cached: tenant() }), { cachePolicy: { keyFunc: () => 'same' } })
+    .addEdge(START, 'look')
+    .compile({ cache: new InMemoryCache() });
+  const checkpointer = new AgentStateSaver(client, { namespace: `${prefix}*` });
+  work(
+    `${prefix}*`,
+    runGraph(
+      new StateGraph(State).addNode('inner', subgraph).addEdge(START, 'inner').compile({ checkpointer }),
+    ),
+  );
+  for (const name of ['a', 'b']) expect((await turn(name)).output).toMatchObject({ cached: name });
+});
+
+test.each([
+  ['a fixed checkpointer', 'a', '*', /checkpointer uses the namespace/],
+  ['a fixed store', '*', 'a', /store uses the namespace.*shared: true/],
+  ['a narrower pattern', 'a*', '*', /checkpointer has the pattern/],
+])('%s fails the run of another tenant at once', async (_, saver, store, problem) => {
+  work(`${prefix}*`, runGraph(graphOf(prefix + saver, { namespace: prefix + store })));
+  expect((await turn('a')).status).toBe('done');
+  expect(await turn('b')).toMatchObject({
+    status: 'failed',
+    attempts: 1,
+    error: expect.stringMatching(problem) as string,
+  });
+});
+
+test('tenants can share a store, and the worker of one namespace can use any', async () => {
+  const namespace = randomUUID();
+  work(`${prefix}t*`, runGraph(graphOf(`${prefix}t*`, { namespace, shared: true })));
+  work(`${prefix}single`, runGraph(graphOf(`${prefix}single`, { namespace })));
+  await turn('t1');
+  await turn('t2');
+  expect((await turn('single')).output).toMatchObject({ remembered: ['single', 't1', 't2'] });
+});
