@@ -49,39 +49,49 @@ test('a pool gets answers, stops and new tenants after its leader was killed', a
 });
 
 /** Goal: a run follows its namespace to the pool of another region. Method: change the pin while a question is open. */
-test('the pool of the new region continues an approval, and the old one keeps serving', async () => {
-  await Cluster.with({ nodes: 2, regions: ['us', 'eu'] }, async ({ nodes }) => {
-    const client = new Client(
-      nodes.map(({ url }) => url),
-      { token: null },
-    );
-    const pin = (ns: string, region: string) =>
-      client.setSettings(ns, { regions: [region], replicas: 1 }, { wait: true });
-    await pin('t/moves', 'us');
-    await pin('t/stays', 'us');
-    const effects: string[] = [];
-    const serving = (at: number, region: string, test: () => Promise<void>) => {
-      const pool = new Client(nodes[at]!.url, { token: null }).runs('t/*');
-      return whileServing(
-        pool,
-        approving(region, effects),
-        { suspendAfterSeconds: 86_400, ttlSeconds: 9 },
-        test,
+test.each([
+  // The old pool can't report to the new region, so its lease must expire.
+  ['its own region', 1, 9],
+  ['both regions', 2, 3_600],
+])(
+  'a pool with endpoints in %s leaves an approval to the pool of the new region',
+  async (_, endpoints, ttlSeconds) => {
+    await Cluster.with({ nodes: 2, regions: ['us', 'eu'] }, async ({ nodes }) => {
+      const client = new Client(
+        nodes.map(({ url }) => url),
+        { token: null },
       );
-    };
-    const waiting = async (ns: string) => reaches(client, await client.runs(ns).send('t', null), 'waiting');
-    const approved = async (run: Run) => {
-      await client.runs(run.namespace as string).answer(run.id, 'sure', true);
-      return reaches(client, run, 'done');
-    };
-    await serving(0, 'us', () =>
-      serving(1, 'eu', async () => {
-        const [moves, stays] = [await waiting('t/moves'), await waiting('t/stays')];
-        await pin('t/moves', 'eu');
-        expect(await approved(moves)).toMatchObject({ output: 'eu', attempts: 1 });
-        expect(await approved(stays)).toMatchObject({ output: 'us', attempts: 1 });
-      }),
-    );
-    expect(effects).toEqual(['quote t/moves', 'quote t/stays', 'pay t/moves', 'pay t/stays']);
-  });
-});
+      const pin = (ns: string, region: string) =>
+        client.setSettings(ns, { regions: [region], replicas: 1 }, { wait: true });
+      await pin('t/moves', 'us');
+      await pin('t/stays', 'us');
+      const effects: string[] = [];
+      const serving = (at: number, region: string, test: () => Promise<void>) => {
+        const pool = new Client(
+          nodes.slice(at, at + endpoints).map(({ url }) => url),
+          { token: null },
+        ).runs('t/*');
+        return whileServing(
+          pool,
+          approving(region, effects),
+          { suspendAfterSeconds: 86_400, ttlSeconds },
+          test,
+        );
+      };
+      const waiting = async (ns: string) => reaches(client, await client.runs(ns).send('t', null), 'waiting');
+      const approved = async (run: Run) => {
+        await client.runs(run.namespace as string).answer(run.id, 'sure', true);
+        return reaches(client, run, 'done');
+      };
+      await serving(0, 'us', () =>
+        serving(1, 'eu', async () => {
+          const [moves, stays] = [await waiting('t/moves'), await waiting('t/stays')];
+          await pin('t/moves', 'eu');
+          expect(await approved(moves)).toMatchObject({ output: 'eu', attempts: 1 });
+          expect(await approved(stays)).toMatchObject({ output: 'us', attempts: 1 });
+        }),
+      );
+      expect(effects).toEqual(['quote t/moves', 'quote t/stays', 'pay t/moves', 'pay t/stays']);
+    });
+  },
+);

@@ -50,7 +50,7 @@ const intercepted = (intercept: Interception) =>
   new Client(url, {
     token: null,
     fetch: (target, init = {}) =>
-      intercept(decodeURIComponent(new URL(target as string).pathname), init, () => fetch(target, init)),
+      intercept(decodeURIComponent(new URL(target).pathname), init, () => fetch(target, init)),
   });
 
 test('serves two agents with one concurrency, lets tenants take turns, and lists the failures of all', async () => {
@@ -73,7 +73,7 @@ test('serves two agents with one concurrency, lets tenants take turns, and lists
   const chat = await send('new', 'chat', 'chat');
   const pool = client.runs(`${prefix}*`);
   const handlers = { chat: handler('chat'), batch: handler('batch') };
-  await whileServing(pool, handlers, { concurrency: 4, onError: undefined as never }, async () => {
+  await whileServing(pool, handlers, { concurrency: 4, onError: undefined }, async () => {
     expect((await reaches(chat, 'done')).output).toEqual(['chat', `${prefix}new`, true]);
     const later = await reaches(await send('later', null, 'batch'), 'done');
     expect(later.output).toEqual(['batch', `${prefix}later`, true]);

@@ -4,7 +4,7 @@ import { Client } from './client';
 test('a session reads linearizably in a namespace whose position it has dropped', async () => {
   const searches: string[] = [];
   const record: typeof fetch = (url) => {
-    searches.push(new URL(url as string).search);
+    searches.push(new URL(url).search);
     return Promise.resolve(Response.json({}));
   };
   const session = new Client('http://127.0.0.1:1', { token: null, session: true, fetch: record });
