@@ -48,7 +48,7 @@ export class RequestLimit {
 /** The limits of one worker. They are separate, so that no report or answer waits for the requests of idle handlers. */
 export class PoolLimits {
   /** Reports, journals and the objects of news. */
-  readonly progress: RequestLimit = new RequestLimit(12);
-  readonly renewals: RequestLimit = new RequestLimit(6);
-  readonly catchUps: RequestLimit = new RequestLimit(3);
+  readonly progress: RequestLimit = new RequestLimit(8);
+  readonly renewals: RequestLimit = new RequestLimit(4);
+  readonly catchUps: RequestLimit = new RequestLimit(2);
 }
