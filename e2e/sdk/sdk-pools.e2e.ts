@@ -103,6 +103,25 @@ test('lists by the time of the last change, and returns the runs in the order of
   expect(stopped).toMatchObject({ continues: null, successor: null });
 });
 
+test('continues a listed run after its stored effects', async () => {
+  let payments = 0;
+  const handler: RunHandler = async ({ id, firstId, once: step }) => {
+    await step('pay', () => ++payments);
+    if (id === firstId) throw new RunFailed('the provider is down');
+    return firstId;
+  };
+  const pool = client.runs(`${prefix}*`);
+  await whileServing(pool, handler, {}, async () => {
+    const { id } = await reaches(await send('a'), 'failed');
+    const [failed] = await pool.list({ status: 'failed' });
+    const runs = client.runs(failed!.namespace);
+    const next = await runs.retry(id);
+    expect(await reaches(next, 'done')).toMatchObject({ continues: id, output: id });
+    expect((await runs.get(id)).successor).toBe(next.id);
+  });
+  expect(payments).toBe(1);
+});
+
 test('refuses the calls that need one namespace, and ambiguous handlers', async () => {
   const pool = client.runs(`${prefix}*`);
   const calls = [
