@@ -294,6 +294,25 @@ def test_a_session_keeps_only_its_latest_namespaces():
     assert [positions.get(name) for name in ("0", "19999", "busy")] == [None, 1, 1]
 
 
+def test_a_pool_raises_the_error_that_refuses_both_its_claim_and_its_news(url):
+    async def serve():
+        client, both = agentstate.AsyncClient(url), asyncio.Event()
+        retries, requests = client._transport._retries, []
+
+        async def refuse(request, failure=None):
+            requests.append(request)
+            if len(requests) == 2:
+                both.set()
+            await both.wait()
+            raise agentstate.ConfigurationError("refused")
+
+        retries.send = refuse
+        await client.runs("t/*").serve(ask)
+
+    with pytest.raises(agentstate.ConfigurationError, match="refused"):
+        asyncio.run(serve())
+
+
 def test_a_worker_at_the_limit_of_watchers_warns_once(caplog):
     with cluster_of(1, MAX_WATCHERS="1") as cluster, agentstate.Client(url := cluster.nodes[0].url) as client:
         with client.watch("other", bookmarks=True) as watch:

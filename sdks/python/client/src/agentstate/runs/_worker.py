@@ -213,7 +213,8 @@ class Worker:
             except Exception as error:
                 is_of_tenant = self._routes.is_pattern and isinstance(error, (CompactedError, ConflictError))
                 if not is_transient(error) and not is_of_tenant:
-                    self._error = None if self._ending.is_set else error
+                    if not self._ending.is_set:
+                        self._error = error
                     return self._ending.set()
                 self._obstacles.warn(activity, error)
                 if on_error := self._options.get("on_error"):
