@@ -214,8 +214,12 @@ export class Attempt {
 
   async report(end: AttemptEnd): Promise<void> {
     const { journal, reports } = this.parts;
-    // Without its notes, the next attempt could take another path.
-    if (end.type !== 'done' && end.type !== 'fail') await journal.save();
+    // Without its notes, the next attempt or a successor could take another path.
+    if (end.type !== 'done')
+      await journal.save().catch((error: unknown) => {
+        // A full namespace refuses the notes, and its run must still fail.
+        if (end.type !== 'fail' || !isRefusedContent(error)) throw error;
+      });
     if (end.type === 'hand_over') await this.worker.claimsEnded();
     await reports.end(end);
   }

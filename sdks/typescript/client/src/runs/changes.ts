@@ -1,7 +1,7 @@
 // The stored changes that concern a worker: stops, and the outcomes of waits, which have the listener of the claim as a tag.
 import type { Filter, StoredObject } from '../objects.js';
 import type { Outcomes, StoredQuestion, StoredResult } from './routes.js';
-import type { Tenants } from './tenants.js';
+import type { Tenant, Tenants } from './tenants.js';
 import type { Turn } from './turn.js';
 import type { WorkerErrors } from './worker-errors.js';
 
@@ -41,10 +41,18 @@ export const outcomesFor = (listener: string): Filter => ({ prefix: 'runs/', tag
 /** Returns the key of the run to which a result belongs. */
 export const keyOfResult = (id: string): string | undefined => id.split('/')[2];
 
-/** Returns the key of the run that an object stores or belongs to. */
-export function keyOf({ id, type, body }: StoredObject): string {
-  return (type === 'runs.result' ? keyOfResult(id) : (Object(body) as Partial<StoredRun>).key) ?? '';
+/**
+ * Whether a changed run or result is news for a turn. Its claim has all earlier changes that still hold. The others are those
+ * of a failed run, whose successor has the same key.
+ */
+export function isNewsFor({ claimed }: Turn, { id, type, body, commit_seq }: StoredObject): boolean {
+  const key = type === 'runs.result' ? keyOfResult(id) : (Object(body) as Partial<StoredRun>).key;
+  return key === claimed.key && commit_seq >= claimed.lease.token;
 }
+
+/** Returns the turns for which an object is news. An earlier one may still unwind while the next one begins. */
+export const turnsFor = (tenant: Tenant | undefined, object: StoredObject): readonly Turn[] =>
+  [...(tenant?.turns.keys() ?? [])].filter((turn) => isNewsFor(turn, object));
 
 /** Returns the outcomes in a result or in a run. */
 export function outcomesOf({ type, body, by }: StoredObject): Outcomes {

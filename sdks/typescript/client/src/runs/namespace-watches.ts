@@ -1,16 +1,17 @@
 // The changes of a single namespace: one watch for stops, and one for the outcomes of waits.
 import { ApiError } from '../errors.js';
 import type { Namespace } from '../namespace.js';
+import type { StoredObject } from '../objects.js';
 import type { WatchOptions } from '../watch/options.js';
 import {
   type ChangeSource,
   type ChangeSourceParts,
-  keyOf,
+  isNewsFor,
   outcomesFor,
   outcomesOf,
   STOPS,
+  turnsFor,
 } from './changes.js';
-import { turnsOf } from './tenants.js';
 import type { Turn } from './turn.js';
 import type { Activity } from './worker-errors.js';
 
@@ -19,7 +20,7 @@ export class NamespaceWatches implements ChangeSource {
   /** Claims begin after the first event. A claim never returns a run that was stopped before it. */
   isReady = false;
   private listening: Promise<void> | undefined;
-  private duringClaim: { readonly key: string; readonly apply: (turn: Turn) => void }[] | undefined;
+  private duringClaim: { readonly object: StoredObject; readonly apply: (turn: Turn) => void }[] | undefined;
 
   constructor(
     private readonly ns: Namespace,
@@ -48,8 +49,8 @@ export class NamespaceWatches implements ChangeSource {
   }
 
   endClaim(turns: readonly Turn[]): void {
-    for (const { key, apply } of this.duringClaim ?? [])
-      for (const turn of turns) if (turn.claimed.key === key) apply(turn);
+    for (const { object, apply } of this.duringClaim ?? [])
+      for (const turn of turns) if (isNewsFor(turn, object)) apply(turn);
     this.duringClaim = undefined;
   }
 
@@ -57,7 +58,7 @@ export class NamespaceWatches implements ChangeSource {
     for await (const event of this.ns.watch({ ...STOPS, bookmarks: true, ...this.optionsOf('stops') })) {
       if (!this.isReady) this.onReady();
       this.isReady = true;
-      if (event.type === 'PUT') this.notify(keyOf(event.object), (turn) => turn.interrupt('stopped'));
+      if (event.type === 'PUT') this.notify(event.object, (turn) => turn.interrupt('stopped'));
     }
   }
 
@@ -67,7 +68,7 @@ export class NamespaceWatches implements ChangeSource {
     for await (const event of this.ns.watch({ ...filter, initial: true, ...this.optionsOf('outcomes') })) {
       if (event.type !== 'PUT') continue;
       const outcomes = outcomesOf(event.object);
-      this.notify(keyOf(event.object), (turn) => turn.receive(outcomes));
+      this.notify(event.object, (turn) => turn.receive(outcomes));
     }
   }
 
@@ -82,8 +83,8 @@ export class NamespaceWatches implements ChangeSource {
     };
   }
 
-  private notify(key: string, apply: (turn: Turn) => void): void {
-    this.duringClaim?.push({ key, apply });
-    for (const turn of turnsOf(this.parts.tenants.get(this.ns.name), key)) apply(turn);
+  private notify(object: StoredObject, apply: (turn: Turn) => void): void {
+    this.duringClaim?.push({ object, apply });
+    for (const turn of turnsFor(this.parts.tenants.get(this.ns.name), object)) apply(turn);
   }
 }

@@ -7,15 +7,15 @@ import { OUTAGE_DELAYS } from '../work.js';
 import {
   type ChangeSource,
   type ChangeSourceParts,
-  keyOf,
   keyOfResult,
   outcomesFor,
   outcomesOf,
   STOPS,
+  turnsFor,
 } from './changes.js';
 import type { PoolLimits } from './request-limit.js';
 import type { ChangedObject, RunRoutes } from './routes.js';
-import { drain, type Tenant, turnsOf } from './tenants.js';
+import { drain, type Tenant } from './tenants.js';
 import type { Turn } from './turn.js';
 
 /** The most namespaces that the server accepts in a request. */
@@ -153,7 +153,7 @@ export class PoolNews implements ChangeSource {
 
   private deliver(tenant: Tenant, objects: readonly StoredObject[]): void {
     for (const object of [...objects].sort((a, b) => a.commit_seq - b.commit_seq))
-      for (const turn of turnsOf(tenant, keyOf(object))) {
+      for (const turn of turnsFor(tenant, object)) {
         if (object.tags['stopping'] !== undefined) turn.interrupt('stopped');
         else if (object.tags['listener'] === this.parts.listener) turn.receive(outcomesOf(object));
       }

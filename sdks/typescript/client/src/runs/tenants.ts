@@ -71,10 +71,6 @@ export class Tenants {
   }
 }
 
-/** Returns the turns of the run with this key. An earlier one may still unwind while the next one begins. */
-export const turnsOf = (tenant: Tenant | undefined, key: string): readonly Turn[] =>
-  [...(tenant?.turns.keys() ?? [])].filter(({ claimed }) => claimed.key === key);
-
 /** Lets the work of all turns finish, and then closes their attempts. */
 export async function drain({ turns }: Tenant): Promise<void> {
   await Promise.all(Array.from(turns.keys(), (turn) => turn.drain()));
