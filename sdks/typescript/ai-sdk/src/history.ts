@@ -26,6 +26,7 @@ import {
   type ChatInput,
   type ChatOutput,
   type ChatRun,
+  inServingOrder,
   isAsleep,
   isChatInput,
   isFinished,
@@ -108,7 +109,7 @@ export class History {
 
   /** A run can be stopped, or fail, without its handler. The next read then stores its turn. */
   async read(): Promise<Snapshot> {
-    let runs = (await this.runs.list({ thread: this.chatId })).filter(({ input }) => isChatInput(input));
+    let runs = (await this.allRuns()).filter(({ input }) => isChatInput(input));
     for (;;) {
       const { turns, versions, head } = await this.transact(undefined, contentOf);
       const later = runs.filter((run, at) => isPending(run, at, runs, head));
@@ -129,7 +130,7 @@ export class History {
     const { turns: stored, versions, head, pending } = await this.read();
     let turns = stored;
     for (const run of pending) {
-      if (!isLast(run, head)) turns = withQuestion(turns, run.input);
+      if (!isLast(run, head)) turns = withQuestion(turns, run);
       // An answer keeps its place in front of the queued messages.
       const empty: UIMessage = { id: answerIdOf(run.id), role: 'assistant', parts: [] };
       const [question, answer = empty] = turns.at(-1) as Turn;
@@ -174,14 +175,14 @@ export class History {
   async find(messageId: string, requestId: string | undefined): Promise<Earlier | undefined> {
     const { turns, head, pending } = await this.read();
     const queued = pending.filter((run) => !isLast(run, head));
-    const all = queued.reduce((before, { input }) => withQuestion(before, input), turns);
+    const all = queued.reduce(withQuestion, turns);
     const message = all.find(([{ id }]) => id === messageId)?.[0];
     if (!message) return undefined;
-    const runs = (await this.runs.list({ thread: this.chatId })).filter(
+    const runs = (await this.allRuns()).filter(
       ({ input }) => isChatInput(input) && input.message.id === messageId,
     );
     const run = runs.at(-1);
-    const isRetrying = run && !isFinished(run) && (run.retryOf !== null || run.input.keptSteps !== undefined);
+    const isRetrying = run && !isFinished(run) && (run.continues ?? run.retryOf ?? run.input.keptSteps);
     return {
       message,
       incompleteRun: run && (run.status !== 'done' || run.output?.error !== undefined) ? run.id : undefined,
@@ -209,7 +210,7 @@ export class History {
     return this.transact(run.input.ttlMinutes, async (log) => {
       const { turns: before, head } = await contentOf(log);
       if (!isExpected(head)) return before;
-      const turns = isLast(run, head) ? before : withQuestion(before, run.input);
+      const turns = isLast(run, head) ? before : withQuestion(before, run);
       const [question] = turns.at(-1) as Turn;
       const turn: Turn = answer ? [question, packed(answer)] : [question];
       await log.commit({
@@ -238,7 +239,7 @@ export class History {
   }
 
   async unfinished(): Promise<ChatRun[]> {
-    return (await this.runs.list({ thread: this.chatId })).filter((run) => !isFinished(run));
+    return (await this.allRuns()).filter((run) => !isFinished(run));
   }
 
   /** Stops all unfinished runs, and returns them. The last one is first, so that none of them starts. */
@@ -266,6 +267,10 @@ export class History {
 
   private get runsFilter(): Filter {
     return { prefix: 'runs/', tags: { thread: this.chatId } };
+  }
+
+  private async allRuns(): Promise<ChatRun[]> {
+    return inServingOrder(await this.runs.list({ thread: this.chatId }));
   }
 
   private async outputOf({ id }: ChatRun): Promise<UIMessageChunk[]> {

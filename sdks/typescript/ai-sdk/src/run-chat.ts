@@ -69,7 +69,8 @@ async function answerTurn(
   // While a tool waits, a page that loads the chat shows the answer so far.
   const beforeIdle = async (): Promise<unknown> => !hasEnded && isInRound(chunks()) && store('answering');
   const respond = async (): Promise<ChatOutput> => {
-    const hasBegun = isLast(own, head);
+    // A successor has the output of the failed run.
+    const hasBegun = isLast(own, head) || (Boolean(own.continues) && run.output.length > 0);
     await run.resume(run.output.slice(0, hasBegun ? chunks().findLastIndex(isBoundary) + 1 : 0));
     if (!hasBegun) await emitKeptSteps(run, files);
     const turns = await store('answering');

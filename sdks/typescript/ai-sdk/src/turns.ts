@@ -79,13 +79,33 @@ export function isChatInput(input: unknown): input is ChatInput {
 }
 
 /** Returns the turns with that of a new run at their end. */
-export function withQuestion(turns: readonly Turn[], { message, replaces }: ChatInput): Turn[] {
+export function withQuestion(turns: readonly Turn[], { input, continues }: ChatRun): Turn[] {
+  const { message } = input;
+  const renamed = (place: number): string => `${message.id}.${place}`;
+  const [last] = turns.at(-1) ?? [];
+  // A successor takes over the turn of the failed run.
+  if (continues && last && [message.id, renamed(turns.length - 1)].includes(last.id))
+    return [...turns.slice(0, -1), [last]];
+  const replaces = input.replaces && !continues;
   const at = turns.findIndex(([question]) => question.id === message.id);
   if (at < 0) return [...turns, [message]];
   // An operator can send the input of a failed run again. That must not remove any answer.
   const isUnanswered = at === turns.length - 1 && !turns[at]?.[1];
   if (replaces || isUnanswered) return [...turns.slice(0, at), [message]];
-  return [...turns, [{ ...message, id: `${message.id}.${turns.length}` }]];
+  return [...turns, [{ ...message, id: renamed(turns.length) }]];
+}
+
+/** Orders the runs of a thread as they are served: a successor goes before the runs that were still queued at its retry. */
+export function inServingOrder(sent: readonly ChatRun[]): ChatRun[] {
+  const ordered: ChatRun[] = [];
+  for (const run of sent) {
+    const failedAt = ordered.findIndex(({ id }) => id === run.continues);
+    const wasQueued = (other: ChatRun, at: number): boolean =>
+      at > failedAt && (!isFinished(other) || Date.parse(other.updatedAt) > Date.parse(run.createdAt));
+    const place = run.continues ? ordered.findIndex(wasQueued) : -1;
+    ordered.splice(place < 0 ? ordered.length : place, 0, run);
+  }
+  return ordered;
 }
 
 export const messagesOf = (turns: readonly Turn[]): UIMessage[] =>

@@ -192,6 +192,32 @@ it.each(['failed', 'stopped'])('continues the turn of a %s run in its retry', as
   ]);
 });
 
+it.each(['retry', 'retryOf'])(
+  'continues after an approval and a payment with %s of a successor',
+  async (way) => {
+    let [payments, isDown] = [0, true];
+    const summarize = says('done', () => {
+      if (isDown) throw new RunFailed('scripted');
+    });
+    const approval: Node = () => ({
+      messages: [{ role: 'ai', content: String(interrupt('sure?')) } as never],
+    });
+    const { runs, texts } = serve(
+      chain(
+        approval,
+        says('paid', () => payments++),
+        summarize,
+      ),
+    );
+    const failed = await approve(runs, await runs.retry((await finish(runs)).id));
+    expect(failed.status).toBe('failed');
+    isDown = false;
+    const next = way === 'retry' ? runs.retry(failed.id) : runs.send('t', HELLO, { retryOf: failed.id });
+    expect((await runs.wait((await next).id)).status).toBe('done');
+    expect([await texts(), payments]).toEqual([['hello', 'true', 'paid', 'done'], 1]);
+  },
+);
+
 it('never gives an answer to the next interrupt of a subgraph', async () => {
   const stored = emptySaver();
   const fencedBy = stored.saver.fencedBy.bind(stored.saver);

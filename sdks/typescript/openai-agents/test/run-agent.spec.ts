@@ -491,3 +491,35 @@ test('one agent and one session serve the tenants of a pool, each in its own nam
   expect(await finish('b', 'fixed')).toMatchObject({ status: 'failed', attempts: 1 });
   await expect(notes.getItems()).rejects.toThrow('only in a run');
 });
+
+test('a successor continues after the approval and the payment of a failed run', async () => {
+  const stop = new AbortController();
+  onTestFinished(() => stop.abort());
+  const world = new World();
+  const model = script(world, APPROVAL);
+  let isDown = true;
+  const getStreamedResponse: sdk.Model['getStreamedResponse'] = (request) => {
+    if (isDown && world.steps.some(([name]) => name === 'refund')) throw new Error('the provider is down');
+    return model.getStreamedResponse(request);
+  };
+  const { agent } = shop(world, [], { model: { ...model, getStreamedResponse } });
+  const { runs, namespace } = world;
+  void runs.serve(runAgent(agent, client), {
+    retryDelayMs: 1,
+    signal: stop.signal,
+    onError: () => undefined,
+  });
+  const { id, questions } = await runs.wait((await runs.send('chat', 'first')).id);
+  await runs.answer(id, questions[0]!.id, true);
+  expect((await runs.wait(id)).status).toBe('failed');
+  isDown = false;
+  expect(await runs.wait((await runs.retry(id)).id)).toMatchObject({ status: 'done', output: DONE[0] });
+  expect(world.steps.map(([name]) => name)).toEqual(['model', 'look', 'model', 'refund', 'model']);
+  const items = await new AgentStateSession(client, { namespace, sessionId: 'chat' }).getItems();
+  expect(items.map((item) => ('role' in item ? item.role : item.type))).toEqual([
+    'user',
+    ...['assistant', 'function_call', 'function_call_result'],
+    ...['assistant', 'function_call', 'function_call_result'],
+    'assistant',
+  ]);
+});

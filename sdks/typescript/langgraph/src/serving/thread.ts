@@ -112,7 +112,7 @@ export class Thread {
       if (!run || !isDeepStrictEqual(run.input, this.run.input)) break;
       if (seen.size > 0 && id === writer) return true;
       seen.add(id);
-      id = run.retryOf;
+      id = run.continues ?? run.retryOf;
     }
     return false;
   }
