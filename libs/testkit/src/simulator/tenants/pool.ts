@@ -14,6 +14,11 @@ const BUSY = `${PREFIX}busy`;
 const QUIET = [`${PREFIX}a`, `${PREFIX}b`, `${PREFIX}c`];
 const QUIET_RUNS = 9;
 const BUSY_BACKLOG = 4;
+/** Its sleep ends while another run has the only slot of the tenant. */
+const BUSY_SCRIPT: readonly Step[] = [
+  ['sleep', 's0'],
+  ['once', 's1'],
+];
 const MAX_RUNNING = 1;
 const WORKERS = 4;
 const KINDS = ['emit', 'once', 'once', 'ask', 'sleep', 'child'] as const;
@@ -82,7 +87,7 @@ export class Pool {
       const isQuietDone = this.quietRuns === QUIET_RUNS && QUIET.every((ns) => open.get(ns)?.length === 0);
       const backlog = open.get(BUSY)?.length ?? 0;
       if (!isQuietDone)
-        for (let at = backlog; at < BUSY_BACKLOG; at++) await this.send(caller, BUSY, [['once', 's0']]);
+        for (let at = backlog; at < BUSY_BACKLOG; at++) await this.send(caller, BUSY, BUSY_SCRIPT);
       if (this.quietRuns < QUIET_RUNS && random.chance(this.hasFaults ? 0.5 : 1)) {
         const script = Array.from({ length: 1 + random.below(3) }, (_, at): Step => [
           random.pick(KINDS),
