@@ -14,14 +14,13 @@ from datetime import datetime, timedelta, timezone
 
 import pytest
 from nodes import cluster_of, until
+from serving import DEADLINE, ENDS, block, ended, pool
 
 import agentstate
 from agentstate._calls import Positions
 from agentstate._concurrency.runtimes import complete, result_of
 from agentstate.runs._outbox import Outbox
 
-DEADLINE = 60
-ENDS = ("done", "stopped", "failed")
 both_clients = pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
 
 
@@ -36,50 +35,11 @@ def prefix():
     return f"{uuid.uuid4().hex}/"
 
 
-@contextmanager
-def pool(kind, url, name, handlers, disturb=None, **options):
-    """The handlers are coroutines for either client. ``disturb`` gets each request, and a function that sends it."""
-    options = {"suspend_after_seconds": 600, "ttl_seconds": 600, **options}
-    client, stop = getattr(agentstate, kind)(url), threading.Event()
-    if disturb:
-        retries = client._transport._retries
-        send = retries.send
-        retries.send = lambda request, failure=None: disturb(request, lambda: send(request, failure))
-
-    async def serve():
-        worker = asyncio.create_task(client.runs(name).serve(handlers, **options))
-        await asyncio.to_thread(stop.wait)
-        worker.cancel()
-        with suppress(asyncio.CancelledError):
-            await worker
-
-    def serve_blocking():
-        blocking = {agent: lambda run, handle=handle: complete(handle(run)) for agent, handle in handlers.items()}
-        with client:
-            client.runs(name).serve(blocking, stop=stop, **options)
-
-    with ThreadPoolExecutor(1) as executor:
-        worker = executor.submit(serve_blocking if kind == "Client" else lambda: asyncio.run(serve()))
-        try:
-            yield
-        finally:
-            stop.set()
-            worker.result(DEADLINE)
-
-
-async def block(kind, event):
-    await result_of(event.wait(DEADLINE) if kind == "Client" else asyncio.to_thread(event.wait, DEADLINE))
-
-
 def asked(client, namespace):
     runs = client.runs(namespace)
     run = runs.wait(runs.send("thread", None, id="same").id, timeout_seconds=DEADLINE)
     assert run.status == "waiting"
     return run
-
-
-def ended(client, run):
-    return until("the end", lambda: (now := client.runs(run.namespace).get(run.id)).status in ENDS and now)
 
 
 async def ask(run):

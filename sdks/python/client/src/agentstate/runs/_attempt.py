@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from .._calls import json_of
 from .._concurrency.per_loop import has_running_loop
 from .._concurrency.runtimes import complete
-from ..errors import RunFailed, RunInterrupted
+from ..errors import ApiError, RunFailed, RunInterrupted
 from ._attempt_end import end_after, may_be_timeout, replay_error, uncaught_timeouts
 from ._callers import Callers
 from ._driver import Driver, DriverSettings
@@ -238,12 +238,17 @@ class Attempt:
         return end_after(error, any(cause is other for cause in causes_of(error) for other in refused), hint)
 
     async def report(self, end: Mapping[str, Any]) -> None:
-        # Without its notes, the next attempt could take another path.
+        # Without its notes, the next attempt or a successor could take another path.
         with self.lock:
-            saving = [] if end["type"] in ("done", "fail") else self.journal.save()
+            saving = [] if end["type"] == "done" else self.journal.save()
             if end["type"] == "retry":
                 saving += self._stay.reopen_questions()
-        await self.reports.stored(self.routes.is_async, *saving)
+        try:
+            await self.reports.stored(self.routes.is_async, *saving)
+        except ApiError as error:
+            # A full namespace refuses the notes, and its run must still fail.
+            if end["type"] != "fail" or not is_refused_content(error):
+                raise
         if end["type"] == "hand_over":
             await self._claims_ended()
         await self.reports.stored(self.routes.is_async, self.reports.end(end))

@@ -145,7 +145,9 @@ class News:
                     continue
                 key, outcomes = outcomes_of(stored)
                 # A fork has runs with the same keys, so only those of this namespace count.
-                for turn in [turn for turn in self._turns.get(namespace, ()) if turn.attempt.claimed.key == key]:
+                for turn in [*self._turns.get(namespace, ())]:
+                    if not turn.attempt.claimed.is_affected_by(key, stored.commit_seq):
+                        continue
                     if "stopping" in stored.tags:
                         turn.driver.interrupt("stopped")
                     elif stored.tags.get("listener") == self._listener:

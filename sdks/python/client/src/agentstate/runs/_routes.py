@@ -56,6 +56,10 @@ class ClaimedRun(NamedTuple):
         """False if the server can't let handlers stay, because some node has not been upgraded."""
         return "listener" in self.fields
 
+    def is_affected_by(self, key: str, commit_seq: int) -> bool:
+        """Whether a stop or an outcome applies. An older one is in the claim, or is that of a failed predecessor."""
+        return key == self.key and commit_seq >= self.lease.token
+
     @property
     def questions(self) -> list[Mapping[str, Any]]:
         """The answered, closed and open questions of earlier attempts."""

@@ -29,7 +29,7 @@ def outcomes_of(stored: StoredObject) -> tuple[str, Outcomes]:
 
 
 class Watches:
-    """Its callbacks get the keys of runs."""
+    """Its callbacks get the key of a run, and the commit position of the object."""
 
     def __init__(self, routes: Routes, obstacles: Obstacles) -> None:
         self.listener = random_name()
@@ -39,20 +39,21 @@ class Watches:
         self._open: set[Any] = set()
         self._is_closed = False
 
-    async def follow_stops(self, on_event: Callable[[], None], on_stop: Callable[[str], None]) -> None:
+    async def follow_stops(self, on_event: Callable[[], None], on_stop: Callable[[str, int], None]) -> None:
         def receive(event: Any) -> None:
             on_event()
             if event.type == "PUT" and isinstance(event.body, dict):
-                on_stop(str(event.body.get("key")))
+                on_stop(str(event.body.get("key")), event.object.commit_seq)
 
         await self._follow("stops", receive, **STOPS, bookmarks=True)
 
-    async def follow_outcomes(self, on_outcomes: Callable[[str, Outcomes], None]) -> None:
+    async def follow_outcomes(self, on_outcomes: Callable[[str, int, Outcomes], None]) -> None:
         """Begins with the stored outcomes, so it can start late and start again."""
 
         def receive(event: Any) -> None:
             if event.type == "PUT" and isinstance(event.body, dict):
-                on_outcomes(*outcomes_of(event.object))
+                key, outcomes = outcomes_of(event.object)
+                on_outcomes(key, event.object.commit_seq, outcomes)
 
         await self._follow("outcomes", receive, prefix="runs/", tags={"listener": self.listener}, initial=True)
 

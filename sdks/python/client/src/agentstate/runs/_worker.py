@@ -108,8 +108,8 @@ class Worker:
         self._report_gate = Gate(routes.is_async, _REPORTS_IN_FLIGHT) if routes.is_pattern else None
         self._renewal_gate = Gate(routes.is_async, _RENEWALS_IN_FLIGHT) if routes.is_pattern else None
         self._slots = Slots(concurrency, max_staying, self._has_room.set)
-        self._news_during_claim: list[tuple[str, Callable[[Turn], None]]] | None = None
-        """With the keys of their runs. They can overtake the response to the claim."""
+        self._news_during_claim: list[tuple[str, int, Callable[[Turn], None]]] | None = None
+        """With the keys of their runs and their commit positions. They can overtake the response to the claim."""
         self._claim_started = 0.0
         self._claim_abort = Wait()
         self._has_no_claim = Flag()
@@ -285,17 +285,17 @@ class Worker:
             self._lease_loop.stand_by(claimed.lease, self._creates_clients)
         if self._ending.is_set or claimed.is_in_doubt:
             turn.driver.interrupt("shutdown")
-        for key, apply in self._news_during_claim or ():
-            if key == claimed.key:
+        for key, commit_seq, apply in self._news_during_claim or ():
+            if claimed.is_affected_by(key, commit_seq):
                 apply(turn)
         Job(self._is_async, turn.take(), on_end)
 
-    def _notify(self, key: str, apply: Callable[[Turn], None]) -> None:
+    def _notify(self, key: str, commit_seq: int, apply: Callable[[Turn], None]) -> None:
         with self._lock:
             if self._news_during_claim is not None:
-                self._news_during_claim.append((key, apply))
+                self._news_during_claim.append((key, commit_seq, apply))
             for turn in self._all_turns():
-                if turn.attempt.claimed.key == key:
+                if turn.attempt.claimed.is_affected_by(key, commit_seq):
                     apply(turn)
 
     async def _follow_stops(self) -> None:
@@ -306,16 +306,16 @@ class Worker:
                 self._is_watching = True
                 self._has_room.set()
 
-        def on_stop(key: str) -> None:
-            self._timers.call_soon(partial(self._notify, key, lambda turn: turn.driver.interrupt("stopped")))
+        def on_stop(key: str, commit_seq: int) -> None:
+            self._timers.call_soon(partial(self._notify, key, commit_seq, lambda turn: turn.driver.interrupt("stopped")))
 
         await self._off_loop(self._watches.follow_stops(on_event, on_stop))
 
     async def _listen(self) -> None:
         """Without this watch, a run continues only after its suspension. The next wait starts the watch again."""
 
-        def on_outcomes(key: str, outcomes: Outcomes) -> None:
-            self._timers.call_soon(partial(self._notify, key, lambda turn: turn.attempt.receive(outcomes)))
+        def on_outcomes(key: str, commit_seq: int, outcomes: Outcomes) -> None:
+            self._timers.call_soon(partial(self._notify, key, commit_seq, lambda turn: turn.attempt.receive(outcomes)))
 
         await self._has_waits.wait(self._is_async)
         try:
