@@ -68,7 +68,8 @@ class Attempt:
             try:
                 return await self._advance(config or {}, context)
             except BaseException:
-                if run.is_stopped:
+                # A stopped child continues from its last step if its parent is retried.
+                if run.is_stopped and run.parent is None:
                     await self._keep_partial_response()
                 raise
 

@@ -12,7 +12,7 @@ from langgraph.types import Interrupt
 
 from .internals import RETURN, start_idle_subgraph
 
-# The metadata of a checkpoint has the key of the run that wrote it, and `{"run": id, "first_step": number}`.
+# The metadata of a checkpoint has the key of the run that wrote it, and `{"run": first_id, "first_step": number}`.
 RUN = "agentstate_run"
 TURN = "agentstate_turn"
 
@@ -50,7 +50,7 @@ class Steps:
             self._first = metadata["step"]
         if self.number > self._first + config["recursion_limit"] + 1:
             self._exceeded_limit = config["recursion_limit"]
-        return {TURN: {"run": self._run.id, "first_step": self._first}}
+        return {TURN: {"run": self._run.first_id, "first_step": self._first}}
 
     def on_checkpoint_stored(self, metadata: Mapping[str, Any]) -> None:
         if metadata.get("source") == "loop":

@@ -73,7 +73,7 @@ class Thread:
         return metadata is not None and metadata.get(RUN) == self.run.key
 
     async def retries(self, metadata: Mapping[str, Any] | None) -> bool:
-        """Whether this run repeats the one that wrote a checkpoint, with the same input."""
+        """Whether this run repeats the one that wrote a checkpoint, or a successor of it, with the same input."""
         writer = (metadata or {}).get(TURN, {}).get("run")
         runs, id, seen = self.saver._connection.client.runs(self.run.namespace), self.run.id, set[str]()
         with suppress(NotFoundError):
@@ -84,7 +84,7 @@ class Thread:
                 if seen and id == writer:
                     return True
                 seen.add(id)
-                id = run.retry_of
+                id = run.continues or run.retry_of
         return False
 
     async def latest_checkpoints(self) -> dict[str, CheckpointTuple]:
