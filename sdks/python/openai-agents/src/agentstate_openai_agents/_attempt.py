@@ -214,20 +214,20 @@ class Attempt(agents.RunHooks[Any]):
         # The SDK also wraps the errors of tools in this class.
         return isinstance(error, _FINAL_ERRORS) or (isinstance(error, agents.UserError) and not error.__cause__)
 
-    async def save_held(self) -> None:
-        """Appends the items that the SDK has saved since the last checkpoint."""
-        async with self._session.settled() as stored:
-            await stored._add_once(f"{self._run.key}/{self._step + 1}", self._session.held)
+    async def save_failed(self) -> None:
+        """Appends the items that the SDK has saved since the last checkpoint. A successor removes them again."""
+        async with self._session.settled():
+            if self._session.held:
+                await self._save_provisional([*self._session.held])
 
     async def save_stopped(self) -> None:
         """Appends the unfinished step, so that the model sees it in the next run."""
         # The stop may have interrupted a checkpoint.
         if self._session.held == self._progress.fields.get("items"):
             self._session.held = []
-        async with self._session.settled():
+        async with self._session.settled() as stored:
             await self._append()
-            self._session.held = await self._unsaved_items()
-        await self.save_held()
+            await stored._add_once(f"{self._run.key}/{self._step + 1}", await self._unsaved_items())
 
     async def _save_waiting(self) -> None:
         """Appends the unfinished step until the agent continues."""
@@ -236,7 +236,10 @@ class Attempt(agents.RunHooks[Any]):
             return
         await self._session.withdraw()
         self._provisional_results = len(self._results)
-        id, items = str(uuid.uuid4()), await self._unsaved_items()
+        await self._save_provisional(await self._unsaved_items())
+
+    async def _save_provisional(self, items: list[Any]) -> None:
+        id = str(uuid.uuid4())
         await self._progress.save({"provisional": {"id": id, "items": items}})
         self._session.provisional = self._progress.fields["provisional"]
         await self._session.stored._add_once(id, items)

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import agents
-from agentstate import AsyncClient, AsyncRunContext, RunFailed, RunInterrupted
+from agentstate import AsyncClient, AsyncRunContext, ChildRunError, QuestionTimeoutError, RunFailed, RunInterrupted
 from agentstate.adapters import Section, exempt_waiting_threads
 
 from ._attempt import Attempt
@@ -46,13 +46,17 @@ def run_agent(
             try:
                 return await attempt.finish()
             except (asyncio.CancelledError, RunInterrupted):
-                if run.is_stopped:
+                # A stopped child continues from its last step if its parent is retried.
+                if run.is_stopped and run.parent is None:
                     await attempt.save_stopped()
                 raise
             except agents.AgentsException as error:
+                # The SDK wraps these errors of a tool. After another attempt, a successor would also get them again.
+                if isinstance(error.__cause__, ChildRunError | QuestionTimeoutError):
+                    raise RunFailed(str(error)) from error
                 if not attempt.is_final(error):
                     raise
-                await attempt.save_held()
+                await attempt.save_failed()
                 raise RunFailed(f"{type(error).__name__}: {error}") from error
             except Exception as error:
                 # The message stays out of the session, or the provider would reject all later runs.
