@@ -16,6 +16,7 @@ from agentstate.adapters import TurnSaver
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.capabilities import Hooks
 from pydantic_ai.conversation import Conversation
+from pydantic_ai.conversation_store import ConversationConflict
 from pydantic_ai.exceptions import RunCancelled
 from pydantic_ai.messages import repair_messages
 from pydantic_ai.models import ModelRequestContext
@@ -41,7 +42,10 @@ class Attempt:
     @property
     def _own(self) -> list[ai.ModelMessage]:
         """The stored messages of this run."""
-        return [one for one in self._conversation.messages if (one.run_id or "").startswith(self._run.key)]
+        return [one for one in self._conversation.messages if self._is_own(one)]
+
+    def _is_own(self, message: ai.ModelMessage) -> bool:
+        return (message.run_id or "").startswith(self._run.key)
 
     async def finish(self, agent: AbstractAgent[Any, Any], prompt: Any, options: dict[str, Any]) -> Any:
         """Returns the output."""
@@ -182,6 +186,20 @@ class Attempt:
             raise RunFailed(f"the conversation is not in the scope {self._scope!r}; use another thread")
         self._conversation = stored or Conversation(conversation_id=self._run.thread)
         self._drop_provisional()
+        if self._run.id != self._run.first_id and not self._own:
+            self._conversation.messages += await self._abandoned()
+
+    async def _abandoned(self) -> list[ai.ModelMessage]:
+        """Returns the messages that ``abandon`` has moved. Without them, a successor would call its tools again."""
+        record = await self._store.read_record(self._run.thread)
+        if record is None:
+            return []
+        for tip in reversed(record.branches):
+            if (entries := await self._store._read_branch(record, up_to=tip)) is None:
+                raise ConversationConflict(self._run.thread)
+            if own := [entry.message for entry in entries if self._is_own(entry.message)]:
+                return own
+        return []
 
     def _unsaved(self, messages: Sequence[ai.ModelMessage]) -> list[ai.ModelMessage]:
         """Positions can't identify messages, because a capability may trim or rewrite the history."""

@@ -53,7 +53,8 @@ def run_agent(
             try:
                 return await attempt.finish(agent, prompt, arguments)
             except (asyncio.CancelledError, RunInterrupted) as error:
-                if run.is_stopped and (cancelled := RunCancelled.from_cancellation(error)):
+                # A stopped child continues from its last step if its parent is retried.
+                if run.is_stopped and run.parent is None and (cancelled := RunCancelled.from_cancellation(error)):
                     await attempt.save_stopped(cancelled)
                 raise
             except ModelRequestRejectedError as error:
