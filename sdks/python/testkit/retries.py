@@ -59,10 +59,15 @@ class Refund:
     @asynccontextmanager
     async def serving(self, client: Client | AsyncClient, handlers: Any, attempts: int = 1) -> AsyncIterator[None]:
         runs: Any = client.runs(self.served)
-        stop, options = threading.Event(), {"concurrency": 2, "max_attempts": attempts, "suspend_after_seconds": self._stay}
+        stop, options = (
+            threading.Event(),
+            {"concurrency": 2, "max_attempts": attempts, "suspend_after_seconds": self._stay},
+        )
         is_async = isinstance(client, AsyncClient)
         worker = asyncio.create_task(
-            runs.serve(handlers, **options) if is_async else asyncio.to_thread(runs.serve, handlers, stop=stop, **options)
+            runs.serve(handlers, **options)
+            if is_async
+            else asyncio.to_thread(runs.serve, handlers, stop=stop, **options)
         )
         try:
             async with AsyncClient() as sender:

@@ -8,17 +8,15 @@ import json
 import logging
 import threading
 import uuid
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta, timezone
 
 import pytest
 from nodes import cluster_of, until
-from serving import DEADLINE, ENDS, block, ended, pool
+from serving import DEADLINE, block, ended, pool
 
 import agentstate
 from agentstate._calls import Positions
-from agentstate._concurrency.runtimes import complete, result_of
+from agentstate._concurrency.runtimes import result_of
 from agentstate.runs._outbox import Outbox
 
 both_clients = pytest.mark.parametrize("kind", ["Client", "AsyncClient"])

@@ -22,7 +22,9 @@ def said(text):
 
 
 def plain(messages):
-    return [RESULT if one.type == "tool" else CALL if getattr(one, "tool_calls", None) else one.text for one in messages]
+    return [
+        RESULT if one.type == "tool" else CALL if getattr(one, "tool_calls", None) else one.text for one in messages
+    ]
 
 
 def chunk_of(token):

@@ -47,7 +47,9 @@ def handler_of(refund, client, pay=None, **fields):
             response = responses.Response.model_construct(id=id, output=[call if text == CALL else message], usage=None)
             yield responses.ResponseCompletedEvent.model_construct(type="response.completed", response=response)
 
-    tool = agents.function_tool(pay or refund.pay, name_override="pay", needs_approval=True, failure_error_function=None)
+    tool = agents.function_tool(
+        pay or refund.pay, name_override="pay", needs_approval=True, failure_error_function=None
+    )
     return run_agent(agents.Agent(name="shop", model=Model(), tools=[tool], **fields), client)
 
 
@@ -78,7 +80,9 @@ async def test_a_successor_replaces_the_items_that_a_final_error_has_saved(clien
     def check(*_):
         return agents.GuardrailFunctionOutput(None, tripwire_triggered=bool(trips and trips.pop()))
 
-    guardrail = agents.InputGuardrail(check, run_in_parallel=False) if kind == "input" else agents.OutputGuardrail(check)
+    guardrail = (
+        agents.InputGuardrail(check, run_in_parallel=False) if kind == "input" else agents.OutputGuardrail(check)
+    )
     async with refund.serving(client, handler_of(refund, client, **{f"{kind}_guardrails": [guardrail]})):
         failed = await refund.retry(await refund.send("refund"))
         assert await history_of(refund, client) == (PAID[:1] if kind == "input" else PAID[:-1])

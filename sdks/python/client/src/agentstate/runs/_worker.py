@@ -307,7 +307,9 @@ class Worker:
                 self._has_room.set()
 
         def on_stop(key: str, commit_seq: int) -> None:
-            self._timers.call_soon(partial(self._notify, key, commit_seq, lambda turn: turn.driver.interrupt("stopped")))
+            self._timers.call_soon(
+                partial(self._notify, key, commit_seq, lambda turn: turn.driver.interrupt("stopped"))
+            )
 
         await self._off_loop(self._watches.follow_stops(on_event, on_stop))
 
