@@ -1,11 +1,12 @@
 """Goal: one graph serves the tenants of a pool, and mixes none of their data. Method: they use the same ids."""
 
+import asyncio
 import operator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Annotated, TypedDict
 
 import pytest
-from agentstate import ConfigurationError, current_run
+from agentstate import ApiError, ConfigurationError, current_run
 from agentstate_langgraph import AgentStateSaver, AgentStateStore, run_graph
 from langgraph.cache.memory import InMemoryCache
 from langgraph.graph import START, StateGraph
@@ -71,3 +72,22 @@ async def test_only_a_shared_store_can_have_another_namespace(client, of_saver, 
         run = await pool.turn("a", {"said": ["hello"]})
     assert error in run.error if error else run.status == "done"
     assert client.count(pool.prefix + "fixed") == (0 if error else 1)
+
+
+async def test_a_node_that_outlasts_the_removal_of_its_tenant_stores_no_memory(client):
+    pool, outcome = Pool(), Future()
+    tenant = pool.prefix + "a"
+
+    def late(state: State, store: BaseStore):
+        client.remove_namespace(tenant, wait=True)
+        try:
+            outcome.set_result(store.put(("notes",), "late", {}))
+        except ApiError as error:
+            outcome.set_result(error.status)
+
+    saver, store = AgentStateSaver(client, pool.pattern), AgentStateStore(client, pool.pattern)
+    graph = StateGraph(State).add_node(late).add_edge(START, "late").compile(checkpointer=saver, store=store)
+    async with pool.serving(client, run_graph(graph)):
+        client.runs(tenant).send("chat", {"said": []})
+        assert await asyncio.wrap_future(outcome) == 409
+    assert client.count(tenant) == 0

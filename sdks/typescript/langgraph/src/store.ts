@@ -78,8 +78,11 @@ export class AgentStateStore extends BaseStore {
     this.tenants = new NamespaceScope(namespace, create, { subject: 'store', shared });
   }
 
+  /** The lease keeps a pool's handler from writing to a tenant that was removed while it worked. */
   private get items(): Items {
-    return this.tenants.current.items;
+    const { items } = this.tenants.current;
+    const run = this.tenants.isPattern ? currentRun() : undefined;
+    return run ? new Items(items.objects.fencedBy(run.lease)) : items;
   }
 
   private get vectors(): VectorIndex {

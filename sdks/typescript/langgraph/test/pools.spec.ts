@@ -5,7 +5,7 @@ import { currentRun } from '@agentstate/client';
 import { AgentStateSaver, AgentStateStore, runGraph, type StoreOptions } from '@agentstate/langgraph';
 import { Annotation, interrupt, type LangGraphRunnableConfig, START, StateGraph } from '@langchain/langgraph';
 import { InMemoryCache } from '@langchain/langgraph-checkpoint';
-import { finish, THREAD, work } from './serving.js';
+import { finish, THREAD, until, work } from './serving.js';
 import { client } from './threads.js';
 
 let prefix: string;
@@ -49,6 +49,30 @@ test('the checkpoints, memories and cached results of tenants stay apart', async
   const own = graphOf(`${prefix}b`, {});
   expect((await own.getState(THREAD)).values).toEqual({ cached: 'b 2', remembered: ['b'] });
   await expect(graph.getState(THREAD)).rejects.toThrow(/only in a run.*namespace/);
+});
+
+test('a node that outlasts the removal of its tenant stores no memory', async () => {
+  const namespace = `${prefix}*`;
+  let outcome: unknown;
+  const late = async (_: unknown, { store }: LangGraphRunnableConfig) => {
+    await client.removeNamespace(`${prefix}a`, { wait: true });
+    outcome = await store!.put(['notes'], 'late', {}).then(
+      () => 'stored',
+      () => 'refused',
+    );
+    return {};
+  };
+  const graph = new StateGraph(State)
+    .addNode('late', late)
+    .addEdge(START, 'late')
+    .compile({
+      checkpointer: new AgentStateSaver(client, { namespace }),
+      store: new AgentStateStore(client, { namespace }),
+    });
+  work(namespace, runGraph(graph), { ttlSeconds: 600 });
+  await client.runs(`${prefix}a`).send('t', { cached: '' });
+  await until(() => outcome);
+  expect([outcome, await client.namespace(`${prefix}a`).count()]).toEqual(['refused', 0]);
 });
 
 test('the cache of a subgraph separates tenants, too', async () => {

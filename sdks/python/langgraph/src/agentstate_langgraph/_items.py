@@ -8,7 +8,15 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from agentstate import AgentStateError, Filter, IntegrityError, NotFoundError, PreconditionFailedError, StoredObject
+from agentstate import (
+    AgentStateError,
+    Fence,
+    Filter,
+    IntegrityError,
+    NotFoundError,
+    PreconditionFailedError,
+    StoredObject,
+)
 
 from ._connection import Connection, result
 from ._ids import ID_BYTES, item_prefix, part_prefix
@@ -72,9 +80,9 @@ def _outline(value: dict[str, Any]) -> dict[str, object]:
 
 
 class Items:
-    def __init__(self, connection: Connection) -> None:
+    def __init__(self, connection: Connection, lease: Fence | None = None) -> None:
         self._connection = connection
-        self._objects = connection.namespace
+        self._objects = connection.namespace if lease is None else connection.namespace.fenced_by(lease)
 
     async def put(self, draft: Draft, vectors: Sequence[list[float] | str], minutes: float | None) -> None:
         expiry = {} if minutes is None else {"ttl_seconds": max(1, math.ceil(minutes * 60))}

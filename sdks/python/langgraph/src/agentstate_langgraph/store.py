@@ -84,7 +84,10 @@ class AgentStateStore(Openable, BaseStore):
 
         def create(name: str) -> _Tenant:
             connection = self._opened.of(name)
-            return _Tenant(connection, Items(connection), VectorIndex(connection, self._index.get("dims", 0)), {})
+            # The lease keeps a pool's handler from writing to a tenant that was removed while it worked.
+            run = current_run() if name != namespace else None
+            items = Items(connection, run.lease if run else None)
+            return _Tenant(connection, items, VectorIndex(connection, self._index.get("dims", 0)), {})
 
         self._tenants = NamespaceScope(namespace, create, subject="store", shared=shared)
         self._bound: _Tenant | None = None
