@@ -114,6 +114,16 @@ describe('a claim of a pattern', () => {
     expect(idsOf(await again)).toEqual(['r']);
   });
 
+  it('skips a tenant above its max_qps, and serves it later', async () => {
+    for (const id of ['a', 'b', 'c', 'd', 'e', 'f']) await send('slow', id);
+    await test.send('PUT', `/admin/namespaces/${prefix}slow`, { json: { max_qps: 1 } });
+    const startedMs = Date.now();
+    await oneByOne(pool, 2);
+    for (let at = 0; at < 4; at++) await pool.claim({ limit: 1 });
+    const running = (await pool.call('GET', 'runs?status=running')).json<unknown[]>();
+    expect(running.length).toBeLessThanOrEqual(1 + (Date.now() - startedMs) / 1_000);
+  });
+
   it('covers only the namespaces on which the token has all operations of a worker', async () => {
     pool = new RunsApi(await startTestServer({ CAP_KEY_ACTIVE: KEY }), pool.ns);
     for (const name of ['a', 'b']) await send(name, name);

@@ -117,6 +117,17 @@ export class Authorizer {
     if (ns !== '') this.limitNamespace(ns);
   }
 
+  /** Counts a request for the rate limits of a namespace, and returns whether they allow it. */
+  admitsRequest(ns: string): boolean {
+    try {
+      this.limitNamespace(ns);
+      return true;
+    } catch (error) {
+      if (error instanceof StateError && error.code === 'rate_limited') return false;
+      throw error;
+    }
+  }
+
   /** Applies all checks to a further namespace, which a request names in its body or query. */
   authorizeNamespace(ns: string, { operation, capability, otherNamespaces }: Access): void {
     otherNamespaces.push({ ns, operation });

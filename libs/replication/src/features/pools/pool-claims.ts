@@ -25,6 +25,8 @@ const OF_ONE_NAMESPACE: readonly ErrorCode[] = ['no_leader', 'not_ready', 'timeo
 export interface PoolClaim extends Omit<ClaimRequest, 'ns' | 'idempotency' | 'runs'> {
   readonly patterns: readonly NamespacePattern[];
   readonly runs: WorkerSettings;
+  /** Returns whether the rate limits of a namespace allow a claim. If not, it is offered again with the next poll. */
+  readonly admits?: (ns: string) => boolean;
 }
 
 export interface NamespaceClaim {
@@ -52,7 +54,7 @@ export class PoolClaims {
     },
   ) {}
 
-  async claim({ patterns, ...request }: PoolClaim, limits: ClaimLimits): Promise<PoolClaimed> {
+  async claim({ patterns, admits, ...request }: PoolClaim, limits: ClaimLimits): Promise<PoolClaimed> {
     const { clock, router } = this.context;
     const endMs = clock.monotonicMs() + request.waitMs;
     router.refuseWhenDraining();
@@ -61,7 +63,8 @@ export class PoolClaims {
     while (!router.isDraining && !limits.signal.aborted && clock.monotonicMs() < endMs + limits.timeoutMs) {
       const turns = await board.take(request.limit, Math.max(0, endMs - clock.monotonicMs()), limits.signal);
       if (turns.length === 0) break;
-      const claims = await this.claimTurns(turns, request, limits);
+      const admitted = turns.filter(({ ns }) => admits?.(ns) ?? true);
+      const claims = await this.claimTurns(admitted, request, limits);
       if (claims.length > 0) return { claims, warning: warningOf(board.failures.errors) };
     }
     router.refuseWhenDraining();
@@ -113,7 +116,7 @@ export class PoolClaims {
   /** Runs that have started must reach their worker, so an error is thrown only if there are none. */
   private async claimTurns(
     turns: readonly Turn[],
-    request: Omit<PoolClaim, 'patterns'>,
+    request: Omit<PoolClaim, 'patterns' | 'admits'>,
     limits: ClaimLimits,
   ): Promise<readonly NamespaceClaim[]> {
     const claims: NamespaceClaim[] = [];
