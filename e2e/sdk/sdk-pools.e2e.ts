@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
+import { setTimeout } from 'node:timers/promises';
 import {
   Client,
   ConfigurationError,
@@ -84,6 +85,24 @@ test('serves two agents with one concurrency, lets tenants take turns, and lists
   expect(warned()).toContainEqual(expect.stringContaining(`in "${prefix}a": attempt 1 failed`));
   const failed = await pool.list({ status: 'failed', agent: 'chat' });
   expect(failed.map(({ id }) => id).sort()).toEqual(failing.map(({ id }) => id).sort());
+});
+
+test('gives another tenant a slot, although the waking handlers of one always need it', async () => {
+  const started = new Set<string>();
+  let isOver = false;
+  const handler: RunHandler = async ({ id, input, sleep, hold }) => {
+    started.add(id);
+    for (let step = 0; input === 'loop' && !isOver; step++) {
+      await sleep(`pause ${step}`, 0.001);
+      await hold(() => setTimeout(200));
+    }
+  };
+  await Promise.all([1, 2, 3, 4].map(() => send('big', 'loop')));
+  await whileServing(client.runs(`${prefix}*`), handler, STAYING, async () => {
+    await until('several loops', () => started.size >= 3);
+    for (const name of ['a', 'b', 'c']) expect((await reaches(await send(name), 'done')).attempts).toBe(1);
+    isOver = true;
+  });
 });
 
 test('lists by the time of the last change, and returns the runs in the order of their creation', async () => {

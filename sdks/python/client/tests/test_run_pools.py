@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import itertools
 import json
 import logging
 import threading
+import time
 import uuid
 from datetime import datetime, timedelta, timezone
 
@@ -254,21 +256,31 @@ def test_a_session_keeps_only_its_latest_namespaces():
 
 def test_a_pool_raises_the_error_that_refuses_both_its_claim_and_its_news(url):
     async def serve():
-        client, both = agentstate.AsyncClient(url), asyncio.Event()
-        retries, requests = client._transport._retries, []
+        async with agentstate.AsyncClient(url) as client:
+            await client.runs("admin://*").serve(ask)
 
-        async def refuse(request, failure=None):
-            requests.append(request)
-            if len(requests) == 2:
-                both.set()
-            await both.wait()
-            raise agentstate.ConfigurationError("refused")
+    for _ in range(10):
+        with pytest.raises(agentstate.ApiError, match="reserved"):
+            asyncio.run(serve())
 
-        retries.send = refuse
-        await client.runs("t/*").serve(ask)
 
-    with pytest.raises(agentstate.ConfigurationError, match="refused"):
-        asyncio.run(serve())
+@both_clients
+def test_another_tenant_gets_a_slot_although_waking_handlers_always_need_it(kind, url, client, prefix):
+    started, is_over = set(), threading.Event()
+
+    async def handle(run):
+        started.add(run.id)
+        for step in itertools.takewhile(lambda _: run.input and not is_over.is_set(), itertools.count()):
+            await result_of(run.sleep(f"pause {step}", 0.001))
+            await result_of(run.once(f"work {step}", lambda: (time if kind == "Client" else asyncio).sleep(0.2)))
+
+    for thread in "1234":
+        client.runs(prefix + "big").send(thread, "loop")
+    with pool(kind, url, prefix + "*", {None: handle}):
+        until("several loops", lambda: len(started) >= 3)
+        for name in "abc":
+            assert ended(client, client.runs(prefix + name).send("thread", None)).status == "done"
+        is_over.set()
 
 
 def test_a_worker_at_the_limit_of_watchers_warns_once(caplog):

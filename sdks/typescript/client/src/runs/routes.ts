@@ -122,6 +122,8 @@ export interface ClaimedRun extends JournalPage {
 }
 
 export interface RunClaim {
+  /** Whether the server waits for a run if it has none. */
+  readonly mayWait: boolean;
   readonly owner: string;
   readonly listener: string;
   readonly limit: number;
@@ -311,7 +313,17 @@ export class RunRoutes {
   }
 
   async claim(
-    { owner, listener, limit, ttlSeconds, maxAttempts, retryDelayMs, agents, timeoutSeconds }: RunClaim,
+    {
+      owner,
+      listener,
+      limit,
+      ttlSeconds,
+      maxAttempts,
+      retryDelayMs,
+      agents,
+      timeoutSeconds,
+      mayWait,
+    }: RunClaim,
     options: Pick<Sending, 'signal' | 'onRetry'>,
   ): Promise<readonly ClaimedRun[]> {
     const retries = { max_attempts: maxAttempts, retry_delay_ms: retryDelayMs && Math.ceil(retryDelayMs) };
@@ -319,7 +331,7 @@ export class RunRoutes {
       owner,
       limit,
       ttl: ttlSeconds,
-      wait_seconds: WAIT_SECONDS,
+      wait_seconds: mayWait ? WAIT_SECONDS : 0,
       // Servers of 0.3 refuse the field `agents`.
       ...(agents.length === 1 ? { agent: agents[0] ?? undefined } : { agents }),
       timeout_seconds: timeoutSeconds,

@@ -1,11 +1,22 @@
 // The capacity of a worker: the slots of its running handlers, and its room for handlers that wait.
 
+/** A claimed run. */
+interface User {
+  readonly namespace: string;
+}
+
+/**
+ * Waking handlers get a slot before new runs. In a pool, that would let one tenant keep all slots, so they alternate with claims.
+ */
 export class Slots {
   /** The requests for a slot, the oldest one first. */
-  private readonly requests = new Map<object, () => void>();
-  private readonly holders = new Set<object>();
+  private readonly requests = new Map<User, () => void>();
+  private readonly holders = new Set<User>();
+  /** The requests that are granted between two claims of a pool, and those that remain while a claim needs a slot. */
+  private grantsPerClaim = 1;
+  private grantsBeforeClaim: number | undefined;
   /** The function that evicts each staying handler, the oldest one first. */
-  private readonly staying = new Map<object, () => void>();
+  private readonly staying = new Map<User, () => void>();
 
   constructor(
     private readonly concurrency: number,
@@ -13,13 +24,38 @@ export class Slots {
     private readonly onRoom: () => void,
   ) {}
 
-  /** Staying handlers have priority over new runs, so no slot is free while one of them needs it. */
   get free(): number {
     return this.concurrency - this.holders.size;
   }
 
+  /** Keeps one of the next free slots for a pool's claim. */
+  reserveForClaim(): void {
+    this.grantsBeforeClaim ??= this.grantsPerClaim;
+  }
+
+  /** Returns whether the claim may wait for work. It must not if a handler needs its slot. */
+  beginClaim(): boolean {
+    if (this.requests.size > 0) return false;
+    this.grantsBeforeClaim = undefined;
+    return true;
+  }
+
+  /** After another run of a tenant whose handlers need slots, all of those go first. Its runs could otherwise pile up. */
+  endClaim(claimed: readonly User[]): void {
+    const waking = new Set(Array.from(this.requests.keys(), ({ namespace }) => namespace));
+    this.grantsPerClaim = claimed.some(({ namespace }) => waking.has(namespace)) ? this.requests.size : 1;
+    this.grantsBeforeClaim = undefined;
+    this.grant();
+  }
+
+  /** Like `take`, for a run that has just been claimed. It can have the slot of its claim. */
+  admit(user: User): Promise<void> {
+    if (this.free > 0) this.holders.add(user);
+    return this.take(user);
+  }
+
   /** Resolves when the user has a slot. It stays pending if the user is released first. */
-  take(user: object): Promise<void> {
+  take(user: User): Promise<void> {
     if (this.holders.has(user)) return Promise.resolve();
     this.staying.delete(user);
     return new Promise((resolve) => {
@@ -29,7 +65,7 @@ export class Slots {
   }
 
   /** Exchanges a slot for room to stay. The handler that has been idle longest is the least likely to lose work. */
-  rest(user: object, evict: () => void): void {
+  rest(user: User, evict: () => void): void {
     this.release(user);
     this.staying.set(user, evict);
     for (const [oldest, evictOldest] of this.staying) {
@@ -39,7 +75,7 @@ export class Slots {
     }
   }
 
-  release(user: object): void {
+  release(user: User): void {
     this.requests.delete(user);
     this.staying.delete(user);
     this.holders.delete(user);
@@ -49,7 +85,9 @@ export class Slots {
 
   private grant(): void {
     for (const [user, resolve] of this.requests) {
-      if (this.free === 0) return;
+      const reserved = this.grantsBeforeClaim === 0 ? 1 : 0;
+      if (this.free <= reserved) return;
+      if (this.grantsBeforeClaim) this.grantsBeforeClaim--;
       this.requests.delete(user);
       this.holders.add(user);
       resolve();

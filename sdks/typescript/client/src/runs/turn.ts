@@ -94,7 +94,7 @@ export class Turn {
     const { lease } = claimed;
     let end: AttemptEnd = { type: 'decline' };
     try {
-      const hasSlot = await isWithin(SLOT_WAIT_MS, this.worker.slots.take(claimed));
+      const hasSlot = await isWithin(SLOT_WAIT_MS, this.worker.slots.admit(claimed));
       if (hasSlot) await attempt.load();
       if (hasSlot && !driver.isClosed) end = await this.handle();
       if (driver.reason === 'lost') throw reasonOf(lease.signal.aborted ? lease.signal : driver.signal);

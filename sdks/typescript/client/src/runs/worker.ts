@@ -112,6 +112,7 @@ export class Worker {
     const stop = (): void => {
       if (this.ending.signal.aborted) return;
       this.ending.abort();
+      this.parts.slots.endClaim([]);
       this.onRoom();
       void Promise.all(this.tenants.all.map(drain)).then(() => this.drained.abort());
     };
@@ -132,20 +133,24 @@ export class Worker {
   private async claim(): Promise<void> {
     const { ttlSeconds = 15, maxAttempts, retryDelayMs, timeoutSeconds } = this.options;
     const { owner, listener, changes } = this;
-    const limit = Math.min(this.parts.slots.free, CLAIM_LIMIT);
+    const { slots } = this.parts;
+    const limit = Math.min(slots.free, CLAIM_LIMIT);
+    if (limit === 0 && this.routes.isPool) slots.reserveForClaim();
     if (limit === 0 || !changes.isReady) return new Promise((resolve) => (this.onRoom = resolve));
     const agents = [...this.handlers.keys()];
     const claim = { limit, ttlSeconds, owner, listener, maxAttempts, retryDelayMs, agents, timeoutSeconds };
     const onRetry = (error: unknown): void => this.errors.retried('claim', error);
     let turns: readonly Turn[] = [];
+    const mayWait = slots.beginClaim();
     changes.beginClaim();
     try {
       const claimed = await withClaimGrace(this.ending.signal, (signal) =>
-        this.routes.claim(claim, { signal, onRetry }),
+        this.routes.claim({ ...claim, mayWait }, { signal, onRetry }),
       );
       turns = claimed.map((run) => this.start(run));
     } finally {
       changes.endClaim(turns);
+      slots.endClaim(turns.map(({ claimed }) => claimed));
     }
   }
 

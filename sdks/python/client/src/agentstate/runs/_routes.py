@@ -210,7 +210,7 @@ class Routes:
     ) -> Sequence[ClaimedRun]:
         """``warn`` gets the errors of the attempts that are retried, and the warning of the response."""
         requested, timeouts = time.monotonic(), list[None]()
-        request = self._write("/claim", json_of({**fields, "wait_seconds": _WAIT_SECONDS}))
+        request = self._write("/claim", json_of({"wait_seconds": _WAIT_SECONDS, **fields}))
         request.headers["run-listener"] = listener
         response = await self._send(
             request._replace(wait=_WAIT_SECONDS, abort=abort, on_timeout=lambda: timeouts.append(None), on_failure=warn)

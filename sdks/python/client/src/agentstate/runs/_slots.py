@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 _Callback = Callable[[], object]
 
 
 class Slots:
-    """Its callers hold the lock."""
+    """Its callers hold the lock.
+
+    Waking handlers get a slot before new runs. In a pool, that would let one tenant keep all slots, so they alternate
+    with claims.
+    """
 
     def __init__(self, concurrency: int, max_staying: int, on_room: _Callback) -> None:
         self._concurrency = concurrency
@@ -19,11 +23,38 @@ class Slots:
         self._holders: set[object] = set()
         self._staying: dict[object, _Callback] = {}
         """The function that evicts each staying handler, the oldest one first."""
+        self._grants_per_claim = 1
+        """The requests that are granted between two claims of a pool."""
+        self._grants_before_claim: int | None = None
+        """Those that remain, while a claim needs a slot."""
 
     @property
     def free(self) -> int:
-        """Staying handlers have priority over new runs, so no slot is free while one of them needs it."""
         return self._concurrency - len(self._holders)
+
+    def reserve_for_claim(self) -> None:
+        """Keeps one of the next free slots for a pool's claim."""
+        if self._grants_before_claim is None:
+            self._grants_before_claim = self._grants_per_claim
+
+    def begin_claim(self) -> bool:
+        """Returns whether the claim may wait for work. It must not if a handler needs its slot."""
+        if not self._requests:
+            self._grants_before_claim = None
+        return not self._requests
+
+    def end_claim(self, of_same_tenants: Iterable[object] = ()) -> None:
+        """After another run of a tenant whose handlers need slots, all of those go first, or its runs could pile up."""
+        is_crowded = any(user in self._requests for user in of_same_tenants)
+        self._grants_per_claim = len(self._requests) if is_crowded else 1
+        self._grants_before_claim = None
+        self._grant()
+
+    def admit(self, user: object, on_granted: _Callback) -> None:
+        """Like ``take``, for a run that has just been claimed. It can have the slot of its claim."""
+        if self.free > 0:
+            self._holders.add(user)
+        self.take(user, on_granted)
 
     def take(self, user: object, on_granted: _Callback) -> None:
         """The function is not called if the user is released first."""
@@ -50,6 +81,8 @@ class Slots:
             self._on_room()
 
     def _grant(self) -> None:
-        while self._requests and self.free > 0:
+        while self._requests and self.free > (1 if self._grants_before_claim == 0 else 0):
+            if self._grants_before_claim:
+                self._grants_before_claim -= 1
             self._holders.add(user := next(iter(self._requests)))
             self._requests.pop(user)()

@@ -52,7 +52,7 @@ class Turn:
         self._options = options
         self._job: Job | None = None
         self._has_slot = Flag()
-        worker.slots.take(self.driver, self._has_slot.set)
+        worker.slots.admit(self.driver, self._has_slot.set)
         self._lease._held.on_end = self._on_lease_end
 
     def drain(self) -> None:

@@ -167,6 +167,7 @@ class Worker:
         self._ending.set()
         self._has_room.set()
         with self._lock:
+            self._slots.end_claim()
             turns = self._all_turns()
             for turn in turns:
                 turn.drain()
@@ -225,9 +226,23 @@ class Worker:
         self._has_room.is_set = False
         if self._ending.is_set:
             return
-        if (room := self._slots.free) <= 0 or not self._is_watching:
+        with self._lock:
+            room = self._slots.free
+            if room <= 0 and self._routes.is_pattern and not self._ending.is_set:
+                self._slots.reserve_for_claim()
+            may_wait = room > 0 and self._slots.begin_claim()
+        if room <= 0 or not self._is_watching:
             await self._has_room.wait(self._is_async)
             return
+        namespaces: set[str] = set()
+        try:
+            namespaces = await self._claim_runs(room, may_wait)
+        finally:
+            with self._lock:
+                self._slots.end_claim(turn.driver for name in namespaces for turn in self._turns.get(name, ()))
+
+    async def _claim_runs(self, room: int, may_wait: bool) -> set[str]:
+        """Starts the claimed runs, and returns their namespaces."""
         self._claim_started = time.monotonic()
         self._news_during_claim = []
         if self._news:
@@ -241,18 +256,21 @@ class Worker:
             # A server of 0.3 refuses ``agents``.
             **({"agent": agents[0]} if len(agents) == 1 else {"agents": agents}),
             "timeout_seconds": options.get("timeout_seconds"),
+            **({} if may_wait else {"wait_seconds": 0}),
             "max_attempts": options.get("max_attempts"),
             "retry_delay_ms": None if delay is None else math.ceil(max(0.0, min(delay, _MAX_RETRY_DELAY)) * 1_000),
         }
         abort = None if self._is_async else self._claim_abort
         warn = partial(self._obstacles.warn, "claims")
         runs = await self._off_loop(self._routes.claim(claim, self._watches.listener, self._timers.alarms, abort, warn))
+        namespaces = {claimed.run.namespace for claimed in runs}
         with self._lock:
             for claimed in runs:
                 self._start(claimed)
             self._news_during_claim = None
             if self._news:
-                self._news.end_claim({claimed.run.namespace for claimed in runs})
+                self._news.end_claim(namespaces)
+        return namespaces
 
     async def _off_loop(self, work: Coroutine[Any, Any, Any]) -> Any:
         return await (
