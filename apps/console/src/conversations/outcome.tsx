@@ -1,13 +1,19 @@
 // The questions and the error that follow the messages of a chat.
 import { AlertIcon, QuestionIcon } from '@primer/octicons-react';
 import type { ReactNode } from 'react';
-import { clipped, isRecord } from '../values/json';
+import { causeOf } from '../values/cause';
+import { count } from '../values/format';
+import { isRecord } from '../values/json';
 import { JsonTree } from '../values/json-tree';
 import { textAt } from './fields';
 import { Markdown } from './markdown';
 import type { Transcript } from './transcript';
 
 const QUESTIONS = 20;
+/** A longer error shows its cause first. */
+const SHORT_CHARACTERS = 500;
+/** Of a very long error, this much of the beginning and of the end is shown. */
+const END_CHARACTERS = 10_000;
 
 export function Outcome({ questions = [], error }: Pick<Transcript, 'questions' | 'error'>): ReactNode {
   return (
@@ -28,13 +34,27 @@ export function Outcome({ questions = [], error }: Pick<Transcript, 'questions' 
   );
 }
 
-export function Failure({ error }: { error: string }): ReactNode {
+/** `isSettled`: another run has taken its place. */
+export function Failure({ error, isSettled }: { error: string; isSettled?: boolean }): ReactNode {
+  const isCut = error.length > 2 * END_CHARACTERS;
   return (
-    <section className="callout failure" aria-label="Error">
+    <section className={isSettled ? 'callout settled' : 'callout failure'} aria-label="Error">
       <h3 className="row">
         <AlertIcon /> Failed
       </h3>
-      <pre>{clipped(error, 5_000)}</pre>
+      {error.length <= SHORT_CHARACTERS ? (
+        <pre>{error}</pre>
+      ) : (
+        <>
+          <pre className="cause">{causeOf(error)}</pre>
+          <details className="traceback">
+            <summary>Full error, {count(error.trim().split('\n').length, 'line')}</summary>
+            <pre>
+              {isCut ? `${error.slice(0, END_CHARACTERS)}\n…\n${error.slice(-END_CHARACTERS)}` : error}
+            </pre>
+          </details>
+        </>
+      )}
     </section>
   );
 }
