@@ -237,8 +237,8 @@ function runTests(): void {
     await runs.send('t', 'Later', { id: 'later', delaySeconds: 7_200 });
     await runs.send('t', 'Plan my trip', { id: 'one' });
     await signIn(`conversations?ns=${ns}&id=t/runs`);
-    await ui.shows(/Paused.*Delayed until \w+ \d/, run('later'));
-    await ui.shows(/^tripPausedplannerWaits for 2 child runs/, ui.named('Children of t'));
+    await ui.shows(/^Delayed.*Delayed until \w+ \d/, run('later'));
+    await ui.shows(/^tripWaiting for childrenplannerWaits for 2 child runs/, ui.named('Children of t'));
     await ui.shows('carQueuedWaits for a worker of agent absent', ui.named('Children of trip'));
     await ui.lists('t');
     await run('one').getByText('1 stored effect').click();

@@ -1,5 +1,5 @@
 import { useRead } from './reads';
-import { useSession } from './session';
+import { matches, useSession } from './session';
 
 export interface ClusterNode {
   readonly node_id: string;
@@ -59,9 +59,11 @@ export interface Cluster {
   } | null;
 }
 
-interface Placement {
+/** The settings of a namespace or a pattern. */
+export interface Placement {
   readonly ns: string;
   readonly regions: readonly string[] | null;
+  readonly quota?: { readonly objects?: number | null; readonly bytes?: number | null };
   readonly group_id: number;
   readonly moving_to_group_id: number | null;
   readonly state: 'active' | 'moving' | 'erasing';
@@ -77,6 +79,18 @@ interface Responses {
   readonly cluster: Cluster;
   readonly namespaces: readonly Placement[];
   readonly snapshots: { readonly snapshots: readonly Snapshot[] };
+}
+
+/** A setting comes from the namespace itself, else from the longest pattern that has it. */
+export function settingOf<Value>(
+  placements: readonly Placement[],
+  ns: string,
+  valueOf: (placement: Placement) => Value | null | undefined,
+): Value | undefined {
+  const rank = (placement: Placement): number =>
+    placement.ns === ns ? Number.MAX_VALUE : placement.ns.length;
+  const matching = placements.filter((one) => matches(one.ns, ns)).sort((a, b) => rank(b) - rank(a));
+  return matching.map(valueOf).find((value) => value !== null && value !== undefined) ?? undefined;
 }
 
 /** Reads `/admin/<name>` if the token allows it. Each request adds a line to the audit log, so intervals are long. */

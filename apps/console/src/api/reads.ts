@@ -44,16 +44,20 @@ const isTemporary = (error: Error): boolean =>
   error instanceof ConnectionError ||
   (error instanceof ApiError && (error.status === 429 || error.status >= 500));
 
+/** `/v1/stream/…` is a stream, so the namespace of that name needs another spelling. */
+export const pathOf = (ns: string, name: string): string =>
+  `/v1/${ns === 'stream' ? '%73tream' : encodeURIComponent(ns)}/${name}`;
+
 /** Reads one page of a list for which the SDK has no method. */
 export async function listing<Item>(
   client: Client,
   ns: string,
-  name: 'leases' | 'streams' | 'commits',
+  name: 'leases' | 'streams' | 'commits' | 'runs',
   parameters: Readonly<Record<string, string | number | undefined>>,
 ): Promise<Page<Item>> {
   const search = new URLSearchParams();
   for (const [key, value] of Object.entries(parameters)) if (value !== undefined) search.set(key, `${value}`);
-  const { json, headers } = await client.request('GET', `/v1/${encodeURIComponent(ns)}/${name}?${search}`);
+  const { json, headers } = await client.request('GET', `${pathOf(ns, name)}?${search}`);
   return { items: json as Item[], nextCursor: headers.get('x-next-cursor') ?? undefined };
 }
 

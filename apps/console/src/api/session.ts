@@ -17,6 +17,8 @@ export interface Session {
   readonly isAdmin: boolean;
   /** Whether the token has `PUT` for any namespace. */
   readonly mayWrite: boolean;
+  /** The namespaces and patterns for which the token has `GET`. */
+  readonly readable: readonly string[];
   /** Only decides which controls are shown; the server checks every request. */
   readonly may: (operation: Operation, ns: string) => boolean;
 }
@@ -35,10 +37,12 @@ export async function openSession(token: string | null): Promise<Session> {
     grants.some(({ ns, ops }) => ops.includes(operation) && ns.some((pattern) => matches(pattern, name)));
   const isAdmin = grants.some(({ ns, ops }) => ops.includes('ADMIN') && ns.includes('admin://global'));
   const mayWrite = grants.some(({ ops }) => ops.includes('PUT'));
-  return { client, actor, hasToken: token !== null, isAdmin, mayWrite, may };
+  const granted = grants.flatMap(({ ns, ops }) => (ops.includes('GET') ? ns : []));
+  const readable = [...new Set(granted)].filter((ns) => ns !== 'admin://global');
+  return { client, actor, hasToken: token !== null, isAdmin, mayWrite, readable, may };
 }
 
-const matches = (pattern: string, ns: string): boolean =>
+export const matches = (pattern: string, ns: string): boolean =>
   pattern.endsWith('*') ? ns.startsWith(pattern.slice(0, -1)) : ns === pattern;
 
 export const SessionContext = createContext<Session | undefined>(undefined);

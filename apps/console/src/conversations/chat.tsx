@@ -19,7 +19,8 @@ export function Chat({ conversation }: { conversation: ConversationWithRuns }) {
   const { messages, questions = [], error, runs } = conversation;
   const turns = useMemo(() => turnsOf(messages), [messages]);
   const active = runs?.find(({ run, isBehind }) => !run.isFinished && !isBehind)?.run;
-  const live = useLiveOutput(useRoute().ns, active);
+  const { ns, run: target } = useRoute();
+  const live = useLiveOutput(ns, active);
   const rows = useMemo(() => [...timelineOf(turns, runs ?? [], live), undefined], [turns, runs, live]);
   const list = useRef<VirtualizerHandle>(null);
   const lastOffset = useRef(0);
@@ -29,6 +30,13 @@ export function Chat({ conversation }: { conversation: ConversationWithRuns }) {
   const toEnd = () => list.current?.scrollToIndex(rows.length - 1, { align: 'end' });
   const follow = useEffectEvent(() => follows && toEnd());
   useEffect(() => void follow(), [rows, questions.length, error]);
+  const showTarget = useEffectEvent(() => {
+    const index = rows.findIndex((row) => row && 'shown' in row && row.shown.run.body.id === target);
+    if (index < 0) return;
+    setFollows(index === rows.length - 2);
+    list.current?.scrollToIndex(index, { align: 'end' });
+  });
+  useEffect(() => showTarget(), [target]);
   const onScroll = (offset: number) => {
     const { scrollSize, viewportSize } = list.current!;
     if (scrollSize - offset - viewportSize < FOLLOW_PIXELS) setFollows(true);
@@ -56,7 +64,7 @@ export function Chat({ conversation }: { conversation: ConversationWithRuns }) {
             if (!row) return <Outcome key="outcome" {...(!endsWithRun && { questions, error })} />;
             if (!('shown' in row))
               return <TurnView key={index} turn={row} place={`${index}`} opened={opened} awaited={awaited} />;
-            const { key } = row.shown.run.body;
+            const { id: key } = row.shown.run.stored;
             return (
               <div key={key}>
                 {row.turns.map((turn) => (

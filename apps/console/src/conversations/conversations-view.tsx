@@ -100,7 +100,7 @@ function ConversationTable({ rows }: { rows: readonly Summary[] }) {
             <Row
               key={row.key}
               row={row}
-              href={hrefOf({ ...route, id: row.key, step: undefined })}
+              href={hrefOf({ ...route, id: row.key, run: undefined, step: undefined })}
               isOpen={row.key === route.id || row.id === threadOfKey(route.id ?? '')}
               hasOwner={hasOwner}
               hasFramework={hasFramework}

@@ -1,10 +1,11 @@
 // The interface between the view and the stored formats. decoders/index.ts lists its implementations.
 import type { Client, Namespace, Page } from '#client';
+import type { RunState } from './runs/stored-run';
 import type { Transcript } from './transcript';
 
 export const STATUSES = ['waiting', 'failed', 'unfinished', 'idle'] as const;
-/** Only a thread with runs has the last four. */
-export type Status = (typeof STATUSES)[number] | 'queued' | 'paused' | 'running' | 'stopped';
+/** Only a thread with runs has the others. */
+export type Status = (typeof STATUSES)[number] | Exclude<RunState, 'done' | 'stopping'>;
 
 /** A row of the list. */
 export interface Summary {

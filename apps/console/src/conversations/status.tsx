@@ -1,9 +1,12 @@
 const BADGES = {
   waiting: ['Waiting for input', 'badge dot warn'],
   failed: ['Failed', 'badge dot bad'],
+  retried: ['Retried', 'badge dot'],
   unfinished: ['Unfinished', 'badge dot'],
   queued: ['Queued', 'badge dot'],
-  paused: ['Paused', 'badge dot'],
+  delayed: ['Delayed', 'badge dot'],
+  sleeping: ['Sleeping', 'badge dot'],
+  calling: ['Waiting for children', 'badge dot'],
   running: ['Running', 'badge dot running'],
   stopping: ['Stopping', 'badge dot running'],
   stopped: ['Stopped', 'badge dot'],

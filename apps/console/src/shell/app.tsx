@@ -7,6 +7,7 @@ import {
   InboxIcon,
   LightBulbIcon,
   MoonIcon,
+  PlayIcon,
   PulseIcon,
   SearchIcon,
   ServerIcon,
@@ -44,6 +45,11 @@ const conversations = () => import('../conversations/conversations-view');
 
 const VIEWS: Readonly<Record<View, ViewParts>> = {
   namespaces: { title: 'Namespaces', Icon: DatabaseIcon, Content: NamespacesView },
+  runs: {
+    title: 'Runs',
+    Icon: PlayIcon,
+    Content: lazy(async () => ({ default: (await import('../runs/runs-view')).RunsView })),
+  },
   approvals: {
     title: 'Approvals',
     Icon: InboxIcon,

@@ -1,7 +1,7 @@
 import { useSyncExternalStore } from 'react';
 
 export const NAMESPACE_VIEWS = ['objects', 'time', 'activity', 'streams'] as const;
-export const GLOBAL_VIEWS = ['namespaces', 'approvals', 'cluster'] as const;
+export const GLOBAL_VIEWS = ['namespaces', 'runs', 'approvals', 'cluster'] as const;
 /** These have a tab only in namespaces with their kind of content; see contents.ts. */
 export const CONTENT_VIEWS = ['conversations', 'memory'] as const;
 /** `namespace` redirects to the first tab of a namespace. */
@@ -23,6 +23,11 @@ export interface Route {
   readonly order?: string;
   readonly group?: string;
   readonly status?: string;
+  readonly agent?: string;
+  /** The age of the oldest listed change, such as `1h`. */
+  readonly period?: string;
+  /** The run that the open conversation scrolls to. */
+  readonly run?: string;
   /** The shown step or subgraph of a conversation; absent for the present. */
   readonly step?: string;
   /** The shown commit position; absent for the present. */
@@ -40,15 +45,26 @@ function parse(hash: string): Route {
     order,
     group,
     status,
+    agent,
+    period,
+    run,
     step,
     at,
     from,
   } = Object.fromEntries(new URLSearchParams(search));
   const view = VIEWS_OF_NAMESPACE.find((one) => one === name);
   if (!view || !NAMESPACE_NAME.test(ns))
-    return { view: GLOBAL_VIEWS.find((one) => one === name) ?? 'namespaces', ns: '', q };
+    return {
+      view: GLOBAL_VIEWS.find((one) => one === name) ?? 'namespaces',
+      ns: '',
+      q,
+      group,
+      status,
+      agent,
+      period,
+    };
   const position = (text = '') => (view === 'time' && /^\d{1,16}$/.test(text) ? Number(text) : undefined);
-  return { view, ns, id, q, order, group, status, step, at: position(at), from: position(from) };
+  return { view, ns, id, q, order, group, status, run, step, at: position(at), from: position(from) };
 }
 
 export function hrefOf({ view = 'namespaces', ...rest }: Partial<Route>): string {

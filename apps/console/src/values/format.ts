@@ -5,6 +5,13 @@ const DAY = new Intl.DateTimeFormat('en', { month: 'short', day: 'numeric' });
 export const number = (value: number): string => NUMBER.format(value);
 export const count = (value: number, noun: string): string =>
   `${number(value)} ${noun}${value === 1 ? '' : 's'}`;
+
+/** The name of the only namespace of these runs, or the number of their namespaces. */
+export function namespacesOf(runs: readonly { readonly namespace: string }[]): string {
+  const names = new Set(runs.map(({ namespace }) => namespace));
+  return names.size === 1 ? [...names].join() : count(names.size, 'namespace');
+}
+
 export const clock = (ts: string): string => CLOCK.format(new Date(ts));
 export const dayAndClock = (ts: string): string => `${DAY.format(new Date(ts))}, ${clock(ts)}`;
 

@@ -52,13 +52,28 @@ export function Relative({ ts }: { ts: string }) {
   );
 }
 
-export function Stats({ values }: { values: Readonly<Record<string, string>> }) {
+/** A figure that leads to its details. */
+interface LinkedFigure {
+  readonly text: string;
+  readonly href: string;
+  readonly tone?: 'warn' | 'bad' | false;
+}
+
+export function Stats({ values }: { values: Readonly<Record<string, string | LinkedFigure>> }) {
   return (
     <dl className="stats">
       {Object.entries(values).map(([name, value]) => (
         <div className="card" key={name}>
           <dt>{name}</dt>
-          <dd>{value}</dd>
+          <dd>
+            {typeof value === 'string' ? (
+              value
+            ) : (
+              <a className={value.tone || undefined} href={value.href} aria-label={`${name}: ${value.text}`}>
+                {value.text}
+              </a>
+            )}
+          </dd>
         </div>
       ))}
     </dl>

@@ -52,6 +52,19 @@ export function usePaging(...scope: readonly unknown[]) {
   };
 }
 
+/** One page of items that are in memory. If the list shrinks, its last page takes the place of a later one. */
+export function usePagesOf<Item>(
+  all: readonly Item[],
+  rows: number,
+): { items: readonly Item[]; paging: ReturnType<typeof usePaging>; next: string | undefined } {
+  const { cursors: visited, set } = usePaging();
+  const cursors = visited.filter((offset) => Number(offset) < all.length);
+  const cursor = cursors.at(-1);
+  const end = Number(cursor ?? 0) + rows;
+  const next = end < all.length ? `${end}` : undefined;
+  return { items: all.slice(end - rows, end), paging: { cursors, cursor, set }, next };
+}
+
 export function Pager({
   paging: { cursors, cursor, set },
   next,
@@ -124,7 +137,11 @@ export function Panel({
           {title}
         </h2>
         {actions}
-        <IconButton icon={XIcon} label="Close" onClick={() => navigate({ id: undefined, step: undefined })} />
+        <IconButton
+          icon={XIcon}
+          label="Close"
+          onClick={() => navigate({ id: undefined, run: undefined, step: undefined })}
+        />
       </div>
       <div className="stack" ref={content} tabIndex={0}>
         {children}

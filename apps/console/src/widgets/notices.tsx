@@ -13,7 +13,7 @@ export function Problem({ error }: { error: Error | null | undefined }) {
   );
 }
 
-function messageOf(error: Error): string {
+export function messageOf(error: Error): string {
   if (error instanceof PreconditionFailedError)
     return 'Another client has written this object first, so nothing was changed. Review its current version, then try again.';
   if (error instanceof ConnectionError) return 'The node did not respond. Check that it is running.';

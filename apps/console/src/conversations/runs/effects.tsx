@@ -1,4 +1,4 @@
-// The stored results of a run; see sdks/runs/FORMAT.md. Its end deletes them, so they are then read from the history.
+// The stored results of a run; see sdks/runs/FORMAT.md. Unless it fails, its end deletes them, so they are then read from the history.
 import { type ReactNode, useState } from 'react';
 import { CompactedError, type StoredObject } from '#client';
 import { LIVE, nullIfAbsent, useRead } from '../../api/reads';
@@ -17,17 +17,23 @@ const KINDS = new Map([
   ['child', 'Child run'],
 ]);
 
-/** The notes of an SDK and the times of closed sleeps are stored as results, too. */
-function isEffect({ body }: StoredObject): boolean {
-  return !/^(?:notes\.\d+|closed_sleep)$/.test(textAt(body, 'call') ?? '');
+/** The notes of an SDK, the times of closed sleeps and the mark of a successor are stored as results, too. */
+function isEffect({ body, tags }: StoredObject): boolean {
+  return !('successor' in tags) && !/^(?:notes\.\d+|closed_sleep)$/.test(textAt(body, 'call') ?? '');
 }
 
-export function Effects({ ns, shown: { run, endSeq } }: { ns: string; shown: ShownRun }): ReactNode {
+/** Returns `undefined` for the present. A failed run keeps its results until its successor takes them over. */
+function momentOf({ run, endSeq }: ShownRun): number | undefined {
+  if (endSeq === undefined || 'kept' in run.stored.tags) return undefined;
+  return run.successor === undefined ? endSeq - 1 : endSeq;
+}
+
+export function Effects({ ns, shown }: { ns: string; shown: ShownRun }): ReactNode {
   const [rows, setRows] = useState(0);
-  const atSeq = endSeq === undefined ? undefined : endSeq - 1;
-  const key = [atSeq ?? LIVE, 'effects', ns, run.body.key];
+  const atSeq = momentOf(shown);
+  const key = [atSeq ?? LIVE, 'effects', ns, shown.run.body.key];
   const { data: results = [], error } = useRead(key, async (client) => {
-    const query = { prefix: `runs/result/${run.body.key}/`, fields: ['call'] };
+    const query = { prefix: `runs/result/${shown.run.body.key}/`, fields: ['call'] };
     const all = await client.namespace(ns).query(query, { atSeq, limit: EFFECTS, pageSize: 1_000 }).all();
     return all.sort((a, b) => a.created_seq - b.created_seq);
   });

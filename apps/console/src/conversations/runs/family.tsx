@@ -23,7 +23,8 @@ const ROWS = 20;
 /** Each open branch is a query, so at most this many branches of a level are open from the start. */
 const OPEN_BRANCHES = 6;
 /** Without inputs and outputs. */
-const FIELDS = 'format id thread status questions answers parent_name children sleeps start_at'.split(' ');
+const FIELDS =
+  'format id thread status questions answers parent_name children sleeps start_at successor'.split(' ');
 
 const nameOf = ({ body }: StoredRun): string => textAt(body, 'parent_name') ?? body.thread;
 

@@ -10,9 +10,14 @@ import { Question } from '../outcome';
 import { type StoredRun, timeAt } from './stored-run';
 import { Until } from './waits';
 
+/** The parts of a run that both its object and a list have. */
+export interface AskingRun extends Pick<StoredRun, 'answers' | 'timedOut' | 'isFinished'> {
+  readonly body: Pick<StoredRun['body'], 'id' | 'questions'>;
+}
+
 interface Props {
   readonly ns: string;
-  readonly run: StoredRun;
+  readonly run: AskingRun;
   readonly question: RunQuestion;
   /** The title. Default: the state of the question. */
   readonly children?: ReactNode;
@@ -78,7 +83,7 @@ function explainSecondAnswer(error: unknown): never {
 }
 
 /** The reason why a question that is not open has no answer. */
-function reasonOf({ timedOut, isFinished }: StoredRun, id: string): string {
+function reasonOf({ timedOut, isFinished }: AskingRun, id: string): string {
   if (timedOut.some((one) => one.id === id)) return 'The question has timed out.';
   return isFinished ? 'The run has ended without an answer.' : 'The run no longer asks this question.';
 }

@@ -116,7 +116,7 @@ async function dueMsOf(
   ns: string,
   { runs, active, queue }: ThreadRuns,
 ): Promise<number | undefined> {
-  if (!active || active.state === 'waiting' || active.state === 'paused') return undefined;
+  if (!active || active.state === 'waiting' || active.isPaused) return undefined;
   if (active.body.status === 'running') {
     if (!may('LEASE', ns)) return undefined;
     const prefix = queueId(active.body.thread);

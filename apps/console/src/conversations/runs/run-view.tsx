@@ -1,16 +1,17 @@
-import { SquareFillIcon, SyncIcon } from '@primer/octicons-react';
+import { SquareFillIcon } from '@primer/octicons-react';
 import { type ReactNode, useState } from 'react';
 import type { Client } from '#client';
 import { useSession } from '../../api/session';
 import { hrefOf, useRoute } from '../../shell/route';
+import { causeOf } from '../../values/cause';
 import { duration } from '../../values/format';
 import { clipped } from '../../values/json';
 import { Author, useNow } from '../../values/labels';
-import { useWrite, WriteDialog } from '../../widgets/dialogs';
-import { Problem } from '../../widgets/notices';
+import { WriteDialog } from '../../widgets/dialogs';
 import { textAt } from '../fields';
 import { Failure } from '../outcome';
 import { StatusBadge } from '../status';
+import { Continuation, LinkedRun, repetitionId } from './continuation';
 import { Effects } from './effects';
 import { Callers, Children } from './family';
 import type { ShownRun } from './reader';
@@ -22,19 +23,17 @@ import { Waits } from './waits';
 const UNCLAIMED_MS = 5_000;
 const QUESTIONS = 20;
 
-/** The id is the same for every operator and every click, so the input is sent only once. */
-const repetitionId = ({ body }: StoredRun): string => `again-${body.key}`;
-
 /** The questions, the state and the controls of a run. `all` are the shown runs of its thread. */
 export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRun[] }): ReactNode {
-  const { ns } = useRoute();
+  const { ns, run: target } = useRoute();
   const { run, sentBy, stoppedBy, isBehind, dueMs } = shown;
   const { id, status, attempts, questions } = run.body;
   const [worker, error] = [textAt(run.body, 'worker'), textAt(run.body, 'error')];
   const isLive = useSession().may('WATCH', ns);
-  const isRepeated = all.some((one) => one.run.body.id === repetitionId(run));
+  const isRepeated = run.state === 'failed' && all.some((one) => one.run.body.id === repetitionId(run));
+  const isTarget = id === target && all.length > 1;
   return (
-    <section className="turn run stack" aria-label={`Run ${id}`}>
+    <section className="turn run stack" aria-label={`Run ${id}`} aria-current={isTarget}>
       {[
         ...run.answers.slice(-QUESTIONS),
         ...run.timedOut.slice(-QUESTIONS),
@@ -42,7 +41,9 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
       ].map((question) => (
         <QuestionCard key={question.id} ns={ns} run={run} question={question} />
       ))}
-      {error !== undefined && status === 'failed' && <Failure error={error} />}
+      {error !== undefined && status === 'failed' && (
+        <Failure error={error} isSettled={isRepeated || run.state === 'retried'} />
+      )}
       <div className="row wrap muted state">
         <StatusBadge status={run.state} />
         <a className="link muted clip" href={hrefOf({ view: 'objects', ns, id: run.stored.id })}>
@@ -53,20 +54,16 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
         <Name label="Worker" name={worker} />
         {run.parent === undefined ? <Name label="Sent by" name={sentBy} /> : <Callers ns={ns} run={run} />}
         <Name label="Stopped by" name={status === 'done' ? undefined : stoppedBy} />
+        {run.continues !== undefined && <LinkedRun ns={ns} id={run.continues} label="Continues" />}
+        {run.successor !== undefined && <LinkedRun ns={ns} id={run.successor} label="Continued by" />}
         <Waits run={run} isBehind={isBehind} />
         {!isLive && status === 'running' && <span>Live output needs a token with WATCH</span>}
         <Stop ns={ns} run={run} />
-        {/* The output of a repeated child would not reach its parent. */}
-        {status === 'failed' &&
-          run.parent === undefined &&
-          (isRepeated ? <span>Sent again</span> : <Repeat ns={ns} run={run} />)}
+        <Continuation ns={ns} run={run} isRepeated={isRepeated} />
       </div>
       {error !== undefined && !run.isFinished && (
-        <small className="clip" title={clipped(error, 2_000)}>
-          Last failure:{' '}
-          {clipped(error.trim(), 2_000)
-            .split('\n')
-            .at(error.startsWith('Traceback') ? -1 : 0)}
+        <small className="clip" title={causeOf(error)}>
+          Last failure: {causeOf(error)}
         </small>
       )}
       {dueMs !== undefined && <Unclaimed dueMs={dueMs} run={run} />}
@@ -137,32 +134,6 @@ function Stop({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
           </p>
         </WriteDialog>
       )}
-    </>
-  );
-}
-
-function Repeat({ ns, run }: { ns: string; run: StoredRun }): ReactNode {
-  const maySend = useSession().may('PUT', ns);
-  const { id, status, thread, input, metadata, retention_seconds, timeout_ms } = run.body;
-  // With the same idempotency keys, the effects of the first run don't happen twice.
-  const retryOf = status === 'done' ? undefined : id;
-  const timeoutSeconds = timeout_ms ? Number(timeout_ms) / 1_000 : undefined;
-  const { mutate, error, isPending } = useWrite((client) =>
-    client
-      .runs(ns, { retentionSeconds: Number(retention_seconds) })
-      .send(thread, input, { id: repetitionId(run), retryOf, agent: run.agent, metadata, timeoutSeconds }),
-  );
-  return (
-    <>
-      <button
-        className="small"
-        disabled={!maySend || isPending}
-        title={maySend ? 'Send the input as a new run' : 'Sending needs a token with PUT'}
-        onClick={() => mutate()}
-      >
-        <SyncIcon size={12} /> Send again
-      </button>
-      <Problem error={error} />
     </>
   );
 }

@@ -7,7 +7,10 @@ export const runId = (id: string): string => `runs/run/${id}`;
 export const queueId = (thread: string): string => `runs/queue/${thread}`;
 
 const UNFINISHED = ['queued', 'running', 'waiting'];
-const STATUSES = [...UNFINISHED, 'done', 'stopped', 'failed'];
+export const STATUSES = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'] as const;
+
+/** The status of a run for people. A `calling` run waits for its children, and a `retried` one has a successor. */
+export type RunState = Run['status'] | 'delayed' | 'sleeping' | 'calling' | 'stopping' | 'retried';
 
 type RunBody = Pick<Run, 'id' | 'thread' | 'input' | 'status' | 'attempts' | 'questions'> &
   Partial<Pick<Run, 'output' | 'error' | 'worker' | 'metadata'>> & {
@@ -28,12 +31,16 @@ export interface StoredRun {
   readonly isStopping: boolean;
   /** It has not joined the queue of its thread yet. */
   readonly isDelayed: boolean;
-  /** Its status for people. `paused`: it is delayed, or waits for a time or for children. */
-  readonly state: Run['status'] | 'paused' | 'stopping';
+  /** It is queued, but needs no worker yet. */
+  readonly isPaused: boolean;
+  readonly state: RunState;
   readonly timedOut: readonly RunQuestion[];
   readonly agent: string | undefined;
   readonly parent: string | undefined;
   readonly hasChildren: boolean;
+  /** The failed run that it continues, and the run that continues it. */
+  readonly continues: string | undefined;
+  readonly successor: string | undefined;
 }
 
 /** Returns a field if it is a valid time. */
@@ -58,6 +65,7 @@ export function runsIn(objects: readonly (StoredObject | null)[]): StoredRun[] {
     const { agent, parent, children, stopping } = stored.tags;
     const paused = status === 'queued' ? stored.tags['paused'] : undefined;
     const isStopping = status === 'running' && stopping !== undefined;
+    const successor = nameAt(body, 'successor');
     return {
       stored,
       body,
@@ -66,13 +74,28 @@ export function runsIn(objects: readonly (StoredObject | null)[]): StoredRun[] {
       isFinished: !UNFINISHED.includes(status),
       isStopping,
       isDelayed: paused === 'delay',
-      state: isStopping ? 'stopping' : paused ? 'paused' : status,
+      isPaused: paused !== undefined,
+      state: isStopping ? 'stopping' : stateOf(body, paused, successor),
       timedOut: listAt(body, 'unanswered').filter(
         (one): one is RunQuestion => isName(at(one, 'id')) && at(one, 'timed_out') === true,
       ),
       agent,
       parent,
       hasChildren: children !== undefined,
+      continues: nameAt(body, 'continues'),
+      successor,
     };
   });
+}
+
+function nameAt(body: RunBody, field: string): string | undefined {
+  const name = at(body, field);
+  return isName(name) ? name : undefined;
+}
+
+function stateOf(body: RunBody, paused: string | undefined, successor: string | undefined): RunState {
+  if (body.status === 'failed' && successor !== undefined) return 'retried';
+  if (paused === undefined) return body.status;
+  if (paused === 'delay') return 'delayed';
+  return listAt(body, 'children').length > 0 ? 'calling' : 'sleeping';
 }

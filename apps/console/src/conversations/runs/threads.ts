@@ -1,5 +1,6 @@
 // Reads the runs of threads; see sdks/runs/FORMAT.md.
 import type { Namespace, StoredObject } from '#client';
+import { hrefOf } from '../../shell/route';
 import type { Summary } from '../decoder';
 import { textAt } from '../fields';
 import { inputText } from './content';
@@ -21,6 +22,11 @@ const KEY_END = '/runs';
 export const keyOfThread = (thread: string): string => thread + KEY_END;
 export const threadOfKey = (key: string): string | undefined =>
   key.endsWith(KEY_END) ? key.slice(0, -KEY_END.length) : undefined;
+
+export const hrefOfRun = (
+  ns: string,
+  { id, thread }: { readonly id: string; readonly thread: string },
+): string => hrefOf({ view: 'conversations', ns, id: keyOfThread(thread), run: id });
 
 /** Returns up to `limit` runs of each thread that has any, and its active run. */
 export async function runsOfThreads(

@@ -1,0 +1,73 @@
+// The lists and the summary of runs across namespaces; see docs/reference/pools.md.
+import type { Client, Page, Run } from '#client';
+import { listing, pathOf } from './reads';
+
+/** The server's limit for a page, and for the items of a summary. */
+export const MOST_ROWS = 1_000;
+
+/** A run as a list returns it. The SDK's lists have no cursors. */
+export interface ListedRun extends Pick<
+  Run,
+  'id' | 'thread' | 'status' | 'error' | 'agent' | 'parent' | 'questions' | 'answers'
+> {
+  readonly namespace: string;
+  /** Absent on older nodes. */
+  readonly successor?: string | null;
+  readonly waits_for: Run['waitsFor'];
+  readonly created_seq: number;
+  readonly updated_at: string;
+}
+
+/** `paused` runs are delayed, sleep or wait for children. `failed` includes children, and runs that have a successor. */
+type OpenCounts = Readonly<Record<'queued' | 'running' | 'waiting' | 'paused' | 'failed', number>>;
+
+export interface AgentRuns extends OpenCounts {
+  readonly namespace: string;
+  readonly agent: string | null;
+  readonly oldest_due_at: string | null;
+  readonly max_running: number | null;
+}
+
+export interface RunSummary {
+  readonly counts: OpenCounts & Readonly<Record<'done' | 'stopped', number>>;
+  /** The oldest backlog first, then the most failures. */
+  readonly agents: readonly AgentRuns[];
+  readonly more_agents: number;
+}
+
+interface ListOptions {
+  readonly status?: Run['status'] | undefined;
+  readonly agent?: string | undefined;
+  readonly since?: string | undefined;
+  readonly cursor?: string | undefined;
+  readonly limit: number;
+}
+
+export const keyOfRun = ({ namespace, id }: Pick<ListedRun, 'namespace' | 'id'>): string =>
+  `${namespace} ${id}`;
+
+export const patternOfPrefix = (prefix = ''): string => (prefix.endsWith('*') ? prefix : `${prefix}*`);
+
+/** Reads up to `pages` pages of a namespace or a pattern. The run that changed last is first. */
+export async function listRuns(
+  client: Client,
+  pattern: string,
+  options: ListOptions,
+  pages = 1,
+): Promise<Page<ListedRun>> {
+  const items: ListedRun[] = [];
+  let { cursor } = options;
+  for (let page = 0; page < pages; page++) {
+    const parameters = { ...options, order: '-commit_seq', cursor };
+    const found = await listing<ListedRun>(client, pattern, 'runs', parameters);
+    items.push(...found.items);
+    cursor = found.nextCursor;
+    if (cursor === undefined) break;
+  }
+  return { items, nextCursor: cursor };
+}
+
+export async function summarizeRuns(client: Client, pattern: string): Promise<RunSummary> {
+  const path = `${pathOf(pattern, 'runs-summary')}?limit=${MOST_ROWS}`;
+  return (await client.request('GET', path)).json as RunSummary;
+}

@@ -1,0 +1,122 @@
+import type { ReactNode } from 'react';
+import { keyOfRun, type ListedRun } from '../api/runs';
+import type { RunState } from '../conversations/runs/stored-run';
+import { hrefOfRun } from '../conversations/runs/threads';
+import { StatusBadge } from '../conversations/status';
+import { causeOf } from '../values/cause';
+import { count, dayAndClock } from '../values/format';
+import { Relative } from '../values/labels';
+
+interface Props {
+  readonly runs: readonly ListedRun[];
+  readonly selected: readonly ListedRun[];
+  readonly onSelect: (runs: readonly ListedRun[]) => void;
+}
+
+export const mayRetry = ({ status, successor }: ListedRun): boolean => status === 'failed' && !successor;
+
+export function RunTable({ runs, selected, onSelect }: Props): ReactNode {
+  const failed = runs.filter(mayRetry);
+  const toggle = (run: ListedRun): void =>
+    onSelect(selected.includes(run) ? selected.filter((one) => one !== run) : [...selected, run]);
+  return (
+    <div className="scroll">
+      <table className="runs" aria-label="Runs">
+        <thead>
+          <tr>
+            <th>
+              <input
+                type="checkbox"
+                aria-label="Select the failed runs of this page"
+                disabled={failed.length === 0}
+                checked={failed.length > 0 && selected.length === failed.length}
+                onChange={({ target }) => onSelect(target.checked ? failed : [])}
+              />
+            </th>
+            <th>Thread</th>
+            <th>Namespace</th>
+            <th className="wide-only">Agent</th>
+            <th>Status</th>
+            <th className="wide-only">Cause or wait</th>
+            <th className="number wide-only">Changed</th>
+          </tr>
+        </thead>
+        <tbody>
+          {runs.map((run) => (
+            <Row key={keyOfRun(run)} run={run} isSelected={selected.includes(run)} onToggle={toggle} />
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+interface RowProps {
+  readonly run: ListedRun;
+  readonly isSelected: boolean;
+  readonly onToggle: (run: ListedRun) => void;
+}
+
+function Row({ run, isSelected, onToggle }: RowProps): ReactNode {
+  const { namespace, id, thread, agent, parent } = run;
+  return (
+    <tr>
+      <td>
+        {mayRetry(run) && (
+          <label>
+            <input
+              type="checkbox"
+              aria-label={`Select run ${id} of ${namespace}`}
+              checked={isSelected}
+              onChange={() => onToggle(run)}
+            />
+          </label>
+        )}
+      </td>
+      <td>
+        <a data-row className="item clip" href={hrefOfRun(namespace, run)}>
+          <bdi>{parent === null ? thread : `Child ${thread.slice(0, 8)}`}</bdi>
+        </a>
+      </td>
+      <td>{namespace}</td>
+      <td className="muted wide-only">
+        <bdi>{agent ?? '–'}</bdi>
+      </td>
+      <td>
+        <StatusBadge status={stateOf(run)} />
+      </td>
+      <td className="muted wide-only reason">
+        <bdi>{reasonOf(run)}</bdi>
+      </td>
+      <td className="number muted wide-only">
+        <Relative ts={run.updated_at} />
+      </td>
+    </tr>
+  );
+}
+
+function stateOf({ status, successor, waits_for: waits }: ListedRun): RunState {
+  if (status === 'failed' && successor) return 'retried';
+  const types = new Set(waits.map(({ type }) => type));
+  if (status !== 'queued' || types.has('worker')) return status;
+  if (types.has('delay')) return 'delayed';
+  return types.has('child') ? 'calling' : 'sleeping';
+}
+
+function reasonOf({ status, error, waits_for: waits }: ListedRun): string {
+  const cause = causeOf(error ?? '');
+  if (status === 'failed') return cause;
+  const children = waits.filter(({ type }) => type === 'child').length;
+  const [wait] = waits;
+  if (!wait) return '';
+  const until = Number.isNaN(Date.parse(wait.until ?? '')) ? '' : ` until ${dayAndClock(wait.until!)}`;
+  const texts = {
+    delay: `Delayed${until}`,
+    retry: `Backs off${until}: ${cause}`,
+    worker: 'Waits for a worker',
+    question: `Waits for an answer (${wait.name})${until}`,
+    sleep: `Sleeps (${wait.name})${until}`,
+    child: `Waits for ${count(children, 'child run')}`,
+  };
+  return texts[wait.type];
+}
