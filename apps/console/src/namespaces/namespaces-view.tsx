@@ -1,15 +1,18 @@
 import { DatabaseIcon } from '@primer/octicons-react';
-import { useRef, useState } from 'react';
+import { type ReactNode, useRef, useState } from 'react';
 import type { NamespaceTotals, StoredObject } from '#client';
-import { useAdmin } from '../api/admin';
+import { settingOf, useAdmin } from '../api/admin';
 import { useChanges, useInterval } from '../api/changes';
 import { firstPage, useRead } from '../api/reads';
+import { type AgentRuns, patternOfPrefix } from '../api/runs';
 import { useSession } from '../api/session';
+import { isOld, useOverview } from '../runs/overview';
 import { hrefOf, useRoute } from '../shell/route';
-import { number, size } from '../values/format';
-import { Author, Relative, Stats, Tag } from '../values/labels';
+import { count, number, size } from '../values/format';
+import { Author, Relative, Tag } from '../values/labels';
 import { FilterBox, Pager, usePaging } from '../widgets/controls';
 import { Command, Empty, FirstPut, ReadState } from '../widgets/notices';
+import { Attention } from './attention';
 
 /** Each row has a watch. */
 const ROWS = 25;
@@ -25,29 +28,28 @@ export function NamespacesView() {
     (client, signal) => firstPage(client.namespaces({ prefix, cursor, pageSize: ROWS, signal })),
     { everyMs: 2_000 },
   );
+  const pattern = patternOfPrefix(prefix);
+  const overview = useOverview(pattern);
   const { items = [], nextCursor } = read.data ?? {};
   const scope = (cursor ?? nextCursor) ? ' on this page' : '';
   const sum = (field: 'objects' | 'bytes') => items.reduce((total, item) => total + item[field], 0);
   if (read.isSuccess && items.length === 0 && !prefix && !scope) return <Welcome />;
   return (
     <>
-      <Stats
-        values={{
-          [`Namespaces${scope}`]: number(items.length),
-          [`Objects${scope}`]: number(sum('objects')),
-          [`Size${scope}`]: size(sum('bytes')),
-        }}
-      />
       <div className="row">
         <FilterBox placeholder="Beginning of a name, such as agent://" />
       </div>
+      <Attention pattern={pattern} read={overview} />
       <ReadState read={read} />
       <div className="card sheet">
-        {items.length > 0 && <NamespaceTable items={items} />}
+        {items.length > 0 && <NamespaceTable items={items} agents={overview.data?.agents ?? []} />}
         {read.isSuccess && items.length === 0 && <Empty icon={DatabaseIcon} title="No namespace matches" />}
-        <Pager paging={paging} next={nextCursor} />
+        <Pager paging={paging} next={nextCursor}>
+          {items.length > 0 &&
+            `${count(items.length, 'namespace')}${scope} · ${count(sum('objects'), 'object')} · ${size(sum('bytes'))}`}
+        </Pager>
       </div>
-      <Unlisted />{' '}
+      <Unlisted />
     </>
   );
 }
@@ -75,17 +77,26 @@ function Welcome() {
   );
 }
 
-function NamespaceTable({ items }: { items: readonly NamespaceTotals[] }) {
+function NamespaceTable({
+  items,
+  agents,
+}: {
+  items: readonly NamespaceTotals[];
+  agents: readonly AgentRuns[];
+}) {
   const placements = useAdmin('namespaces', 60_000).data;
-  const regionsOf = (ns: string) => placements?.find((one) => one.ns === ns)?.regions;
+  const regionsOf = (ns: string) => settingOf(placements ?? [], ns, ({ regions }) => regions);
+  const hasRuns = agents.length > 0;
+  const objectsClass = hasRuns ? 'number wide-only' : 'number';
   return (
     <div className="scroll">
       <table className="roomy">
         <thead>
           <tr>
             <th>Namespace</th>
+            {hasRuns && <th>Runs</th>}
             {placements && <th className="wide-only">Regions</th>}
-            <th className="number">Objects</th>
+            <th className={objectsClass}>Objects</th>
             <th className="number wide-only">Size</th>
             <th className="number">Writes/s</th>
             <th className="wide-only last-change">Last change</th>
@@ -100,12 +111,13 @@ function NamespaceTable({ items }: { items: readonly NamespaceTotals[] }) {
                 </a>
                 {unreachable && <Tag text="unreachable" />}
               </td>
+              {hasRuns && <RunCounts agents={agents.filter(({ namespace }) => namespace === ns)} />}
               {placements && (
                 <td className="muted wide-only">
                   {regionsOf(ns)?.map((region) => <Tag key={region} text={region} />) ?? 'Any'}
                 </td>
               )}
-              <td className="number">{number(objects)}</td>
+              <td className={objectsClass}>{number(objects)}</td>
               <td className="number wide-only">{size(bytes)}</td>
               <LiveCells ns={ns} />
             </tr>
@@ -113,6 +125,29 @@ function NamespaceTable({ items }: { items: readonly NamespaceTotals[] }) {
         </tbody>
       </table>
     </div>
+  );
+}
+
+function RunCounts({ agents }: { agents: readonly AgentRuns[] }): ReactNode {
+  const tones = {
+    failed: 'bad',
+    queued: agents.some((row) => isOld(row, Date.now())) ? 'warn' : '',
+    waiting: 'warn',
+    running: 'running',
+  };
+  return (
+    <td className="run-counts">
+      {(['failed', 'queued', 'waiting', 'running'] as const).map((status) => {
+        const runs = agents.reduce((sum, row) => sum + row[status], 0);
+        return (
+          runs > 0 && (
+            <span key={status} className={`badge dot ${tones[status]}`}>
+              {number(runs)} {status}
+            </span>
+          )
+        );
+      })}
+    </td>
   );
 }
 
