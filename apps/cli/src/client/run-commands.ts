@@ -1,5 +1,6 @@
 import { Command, Option } from 'commander';
 import {
+  type Client,
   ConfigurationError,
   type ListRunsOptions,
   type Run,
@@ -13,30 +14,55 @@ import { shortened } from '../cluster/table';
 import { CommandFailure, outAndWait, type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
 import { printJson, printObject, printTable } from './printing';
-import { bodyOf, delaySeconds, jsonOf, seconds, wholeNumber } from './values';
+import { type RetryOptions, retryRuns } from './run-retries';
+import { bodyOf, delaySeconds, jsonOf, momentOf, seconds, wholeNumber } from './values';
 
 const STATUSES = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'];
+const PATTERN = 'namespace, or a pattern such as t/eu/*';
+const FILTERS = ['thread', 'agent', 'parent', 'since', 'until', 'limit'] as const;
+/** The server's limit for the error of a run. */
+const ERROR_CHARACTERS = 16_384;
+
+const RETRY_HELP = `  $ agentstate runs retry 't/eu/*' --agent chat --since 2026-11-23T09:00:00Z
+
+Without ids, it retries all failed runs that match the options. A successor continues after the stored effects of its run.
+A failed child is retried through its root, and runs that have a successor are skipped, so it is safe to repeat the command.
+The exit code is 1 if a run was refused.
+`;
 
 export function runsCommand(terminal: Terminal): Command {
-  return [listCommand, showCommand, sendCommand, followCommand, answerCommand, stopCommand].reduce(
+  return [
+    listCommand,
+    showCommand,
+    sendCommand,
+    followCommand,
+    answerCommand,
+    stopCommand,
+    retryCommand,
+  ].reduce(
     (runs, command) => runs.addCommand(command(terminal)),
-    new Command('runs').description('send, follow, answer and stop the runs of agents'),
+    new Command('runs').description('send, follow, answer, stop and retry the runs of agents'),
   );
 }
 
-const subcommand = (name: string, description: string, example: string): Command =>
+const subcommand = (
+  name: string,
+  description: string,
+  example: string,
+  ns = 'namespace, for example support',
+): Command =>
   withConnectionOptions(new Command(name).description(description))
-    .argument('<namespace>', 'namespace, for example support')
-    .addHelpText('after', `\nExamples:\n  $ agentstate runs ${name} support ${example}\n`);
+    .argument('<namespace>', ns)
+    .addHelpText('after', `\nExamples:\n  $ agentstate runs ${name} support ${example}`);
 
 function withRuns<Result>(
   ns: string,
   options: ConnectionOptions,
   terminal: Terminal,
-  work: (runs: Runs) => Promise<Result>,
+  work: (runs: Runs, client: Client) => Promise<Result>,
 ): Promise<Result> {
   return withClient(options, terminal, (client) =>
-    work(client.runs(ns)).catch((error: unknown) => {
+    work(client.runs(ns), client).catch((error: unknown) => {
       // This error concerns an argument, not the connection.
       throw error instanceof ConfigurationError ? new UsageError(`${error.message}.`) : error;
     }),
@@ -69,23 +95,75 @@ async function printRun(
   else printJson(terminal, fieldsOf(run));
 }
 
-function listCommand(terminal: Terminal): Command {
-  return subcommand('list', 'list runs in the order of sending', '--status waiting')
-    .option('--thread <name>', 'only the runs of this thread')
-    .addOption(new Option('--status <status>', 'only the runs with this status').choices(STATUSES))
+function withFilter(command: Command, statuses: readonly string[]): Command {
+  const time = (option: string) => (at: string) => momentOf({ at }, option).at;
+  return command
+    .option('--thread <name>', 'only the runs of this thread; not with a pattern')
+    .addOption(new Option('--status <status>', 'only the runs with this status').choices(statuses))
     .option('--agent <name>', 'only the runs of this agent')
-    .option('--parent <id>', 'only the children of this run')
-    .option('--limit <n>', 'only the runs that changed last', (text) => wholeNumber(text, '--limit'))
+    .option('--parent <id>', 'only the children of this run; not with a pattern')
+    .option(
+      '--since <time>',
+      'only the runs whose last change is at or after this time (RFC 3339)',
+      time('--since'),
+    )
+    .option('--until <time>', 'only the runs whose last change is before this time', time('--until'))
+    .option('--limit <n>', 'only the runs that changed last', (text) => wholeNumber(text, '--limit'));
+}
+
+/** The exception of a Python traceback follows its last frame. Any other error begins with its message. */
+function causeOf(error: string): string {
+  const frames = error.slice(-ERROR_CHARACTERS).matchAll(/^([ |]*) {2}File ".*\n(?:\1 .*\n)*\1([^\s|].*)/gm);
+  return [...frames].at(-1)?.[2] ?? error.trim().split('\n', 1).join();
+}
+
+function printRuns(terminal: Terminal, ns: string, { status }: ListRunsOptions, all: readonly Run[]): void {
+  const columns: Record<string, (run: Run) => string> = {
+    ...(ns.endsWith('*') && { NAMESPACE: (run) => run.namespace ?? '' }),
+    ID: (run) => run.id,
+    THREAD: (run) => run.thread,
+    STATUS: (run) => (run.status === 'failed' && run.successor ? 'retried' : run.status),
+    ATTEMPT: (run) => `${run.attempts}`,
+    CHANGED: (run) => run.updatedAt.replace(/\.\d+Z$/, 'Z'),
+    // In a list of failures, the error needs their room.
+    ...(status !== 'failed' && {
+      WORKER: (run) => run.worker ?? '',
+      'WAITS FOR': (run) => shortened(waitsOf(run), 80),
+      INPUT: (run) => shortened(stringifyJson(run.input), 40),
+    }),
+    ...(all.some(({ error }) => error) && { ERROR: (run) => shortened(causeOf(run.error ?? ''), 160) }),
+  };
+  const rows = all.map((run) => Object.values(columns).map((cellOf) => cellOf(run)));
+  printTable(terminal, Object.keys(columns), rows);
+}
+
+function listCommand(terminal: Terminal): Command {
+  return withFilter(
+    subcommand('list', 'list runs in the order of sending', '--status waiting', PATTERN),
+    STATUSES,
+  )
+    .addHelpText('after', `  $ agentstate runs list 't/eu/*' --status failed --since 2026-11-23T09:00:00Z\n`)
     .action(async (ns: string, options: ConnectionOptions & ListRunsOptions) => {
       const all = await withRuns(ns, options, terminal, (runs) => runs.list(options));
       if (!forPeople(options, terminal)) return all.forEach((run) => printJson(terminal, fieldsOf(run)));
       if (all.length === 0) return terminal.err('no runs found\n');
-      const rows = all.map((run) => [
-        ...[run.id, run.thread, run.status, `${run.attempts}`, run.worker ?? ''],
-        shortened(waitsOf(run), 80),
-        shortened(stringifyJson(run.input), 40),
-      ]);
-      printTable(terminal, ['ID', 'THREAD', 'STATUS', 'ATTEMPT', 'WORKER', 'WAITS FOR', 'INPUT'], rows);
+      printRuns(terminal, ns, options, all);
+    });
+}
+
+function retryCommand(terminal: Terminal): Command {
+  return withFilter(
+    subcommand('retry', 'continue failed runs, after showing their number', 'message-1', PATTERN),
+    ['failed'],
+  )
+    .argument('[ids...]', 'ids of the runs (default: the failed runs that match the options)')
+    .option('--yes', 'do not ask')
+    .addHelpText('after', RETRY_HELP)
+    .action(async (ns: string, ids: readonly string[], options: RetryOptions) => {
+      const filter = FILTERS.find((name) => options[name] !== undefined);
+      if (ids.length > 0 && filter) throw new UsageError(`ids cannot be combined with --${filter}`);
+      if (ids.length > 0 && ns.endsWith('*')) throw new UsageError('ids need one namespace, not a pattern');
+      await withRuns(ns, options, terminal, (_, client) => retryRuns(client, terminal, { ns, ids }, options));
     });
 }
 

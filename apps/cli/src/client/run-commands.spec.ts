@@ -1,0 +1,127 @@
+import { ScriptedNode } from '../../test/scripted-node';
+
+/**
+ * Goal: `runs list` shows where, when and why runs have failed, and `runs retry` acts only after its count was confirmed.
+ * Method: run the program against a small HTTP server.
+ */
+const TRACEBACK = `Traceback (most recent call last):\n${'  File "a.py", line 1, in f\n    f()\n'.repeat(200)}ValueError: retired\nSee the docs.\n`;
+const TIME = '2026-11-23T09:00:00.000Z';
+const node = new ScriptedNode([]);
+
+const runOf = (id: string, fields: object = {}): object => ({
+  id,
+  namespace: 't/a',
+  thread: id,
+  status: 'failed',
+  input: null,
+  error: 'Error: closed\n    at handle (agent.js:1:1)',
+  attempts: 1,
+  parent: null,
+  successor: null,
+  waits_for: [],
+  created_seq: 1,
+  created_at: TIME,
+  updated_at: TIME,
+  ...fields,
+});
+
+function script(...bodies: readonly object[]): void {
+  const replies = bodies.map((body) => ({
+    status: 'code' in body && 'status' in body ? Number(body.status) : 200,
+    text: JSON.stringify(body),
+  }));
+  node.reply = replies.reduceRight((next, reply) => ({ ...reply, next }));
+}
+
+const retried = (): unknown[] =>
+  node.received.filter(({ method }) => method === 'POST').map(({ url }) => url);
+const linesOf = (out: string): unknown[] =>
+  out
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line) as unknown);
+
+describe('runs list', () => {
+  it('shows the namespace, the time and the cause of each failure', async () => {
+    script([runOf('a', { error: TRACEBACK }), runOf('b', { namespace: 't/b', successor: 'c' })]);
+    const { out } = await node.run(['runs', 'list', 't/*', '--status', 'failed', '--output', 'table']);
+    expect(out.replace(/ +/g, ' ').split('\n')).toEqual([
+      'NAMESPACE ID THREAD STATUS ATTEMPT CHANGED ERROR',
+      't/a a a failed 1 2026-11-23T09:00:00Z ValueError: retired',
+      't/b b b retried 1 2026-11-23T09:00:00Z Error: closed',
+      '',
+    ]);
+  });
+
+  it('reads times as other commands do, and prints the whole error for programs', async () => {
+    script([runOf('a', { error: TRACEBACK })]);
+    const period = ['--since', '2026-11-23 10:00+01:00', '--until', '2026-11-24T00:00:00Z'];
+    const { out } = await node.run(['runs', 'list', 't/*', ...period]);
+    expect(decodeURIComponent(node.received[0]!.url!)).toContain(
+      `since=${TIME}&until=2026-11-24T00:00:00.000Z`,
+    );
+    expect(linesOf(out)).toMatchObject([{ namespace: 't/a', status: 'failed', error: TRACEBACK }]);
+    expect(await node.run(['runs', 'list', 't/*', '--since', '23.11.2026'])).toMatchObject({ code: 2 });
+  });
+});
+
+describe('runs retry', () => {
+  it.each([
+    ['in a script without --yes', undefined, 2],
+    ['if the user declines', { ask: () => Promise.resolve('') }, 1],
+  ])('changes nothing %s', async (_, person, code) => {
+    script([runOf('a')]);
+    expect(await node.run(['runs', 'retry', 't/*'], { person })).toMatchObject({ code });
+    expect(retried()).toEqual([]);
+  });
+
+  it('asks with the number of roots, and retries each of them once', async () => {
+    const children = [runOf('child', { parent: 'a' }), runOf('handled', { parent: 'done' })];
+    script(
+      [runOf('a'), ...children, runOf('old', { successor: 'x' }), runOf('a', { namespace: 't/b' })],
+      runOf('done', { status: 'done' }),
+      runOf('next'),
+    );
+    const questions: string[] = [];
+    const person = { ask: (question: string) => Promise.resolve(questions.push(question) ? 'y' : '') };
+    const { code, err } = await node.run(['runs', 'retry', 't/*', '--agent', 'chat'], { person });
+    expect(questions).toEqual(['This retries 2 runs in 2 namespaces. Continue? [y/N] ']);
+    expect(node.received[0]!.url).toMatch(/agent=chat.*status=failed/);
+    expect(retried()).toEqual(['/v1/t%2Fa/runs/a/retry', '/v1/t%2Fb/runs/a/retry']);
+    expect({ code, lines: err.trim().split('\n') }).toEqual({
+      code: 0,
+      lines: [
+        'skipped 1 run: a child continues with its root',
+        'skipped 1 run: a child whose root has not failed',
+        'skipped 1 run: already retried',
+        'retried 2 of 2 runs',
+      ],
+    });
+  });
+
+  it('retries a named child through its root', async () => {
+    script(runOf('leaf', { parent: 'mid' }), runOf('mid', { parent: 'top' }), runOf('top'), runOf('next'));
+    const { out } = await node.run(['runs', 'retry', 't/a', 'leaf', '--yes', '--output', 'table']);
+    expect(out).toBe('t/a top continues as next\n');
+  });
+
+  it('reports a refusal, continues with the other runs, and fails', async () => {
+    const refusal = { code: 'conflict', detail: 'Its thread has started a later run.' };
+    script([runOf('a'), runOf('b')], { status: 409, ...refusal }, runOf('next'));
+    const { code, out, err } = await node.run(['runs', 'retry', 't/a', '--yes']);
+    expect(code).toBe(1);
+    expect(err).toContain('refused t/a a: Its thread has started a later run. (conflict)');
+    expect(linesOf(out)).toEqual([
+      { namespace: 't/a', id: 'a', successor: null, ...refusal },
+      { namespace: 't/a', id: 'b', successor: 'next' },
+    ]);
+  });
+
+  it.each([[['t/*', 'a']], [['t/a', 'a', '--agent', 'chat']], [['t/a', '--status', 'done']]])(
+    'sends no request for %j',
+    async (args) => {
+      const { code } = await node.run(['runs', 'retry', ...args, '--yes']);
+      expect({ code, received: node.received }).toEqual({ code: 2, received: [] });
+    },
+  );
+});
