@@ -99,6 +99,22 @@ describe('runs retry', () => {
     });
   });
 
+  it('applies the limit to the runs without a successor', async () => {
+    const changed = (hour: number): object => ({ updated_at: `2026-11-23T${hour}:00:00.000Z` });
+    script(
+      [runOf('a'), runOf('b', changed(10)), runOf('c', { successor: 'x', ...changed(11) })],
+      runOf('next'),
+    );
+    await node.run(['runs', 'retry', 't/a', '--limit', '1', '--yes']);
+    expect(retried()).toEqual(['/v1/t%2Fa/runs/b/retry']);
+  });
+
+  it('lets a refused run start over with its idempotency keys', async () => {
+    script(runOf('next'));
+    await node.run(['runs', 'send', 't/a', 'thread', '1', '--retry-of', 'a']);
+    expect(JSON.parse(node.received[0]!.body)).toMatchObject({ retry_of: 'a' });
+  });
+
   it('retries a named child through its root', async () => {
     script(runOf('leaf', { parent: 'mid' }), runOf('mid', { parent: 'top' }), runOf('top'), runOf('next'));
     const { out } = await node.run(['runs', 'retry', 't/a', 'leaf', '--yes', '--output', 'table']);
@@ -117,11 +133,13 @@ describe('runs retry', () => {
     ]);
   });
 
-  it.each([[['t/*', 'a']], [['t/a', 'a', '--agent', 'chat']], [['t/a', '--status', 'done']]])(
-    'sends no request for %j',
-    async (args) => {
-      const { code } = await node.run(['runs', 'retry', ...args, '--yes']);
-      expect({ code, received: node.received }).toEqual({ code: 2, received: [] });
-    },
-  );
+  it.each([
+    [['t/*', 'a']],
+    [['t/*', '--thread', 'a']],
+    [['t/a', 'a', '--agent', 'chat']],
+    [['t/a', '--status', 'done']],
+  ])('sends no request for %j', async (args) => {
+    const { code } = await node.run(['runs', 'retry', ...args, '--yes']);
+    expect({ code, received: node.received }).toEqual({ code: 2, received: [] });
+  });
 });

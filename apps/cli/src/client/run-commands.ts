@@ -108,7 +108,11 @@ function withFilter(command: Command, statuses: readonly string[]): Command {
       time('--since'),
     )
     .option('--until <time>', 'only the runs whose last change is before this time', time('--until'))
-    .option('--limit <n>', 'only the runs that changed last', (text) => wholeNumber(text, '--limit'));
+    .option('--limit <n>', 'only the runs that changed last', (text) => wholeNumber(text, '--limit'))
+    .hook('preAction', ({ args: [ns] }) => {
+      const option = ['thread', 'parent'].find((name) => command.getOptionValue(name) !== undefined);
+      if (option && ns?.endsWith('*')) throw new UsageError(`--${option} needs one namespace, not a pattern`);
+    });
 }
 
 /** The exception of a Python traceback follows its last frame. Any other error begins with its message. */
@@ -195,6 +199,7 @@ function sendCommand(terminal: Terminal): Command {
       'working time after which the run fails (default: no limit)',
       (text) => seconds(text, '--timeout-seconds'),
     )
+    .option('--retry-of <id>', 'finished run whose idempotency keys this one gets, to start it over')
     .option('--metadata <json>', 'JSON value for the application')
     .action(
       async (

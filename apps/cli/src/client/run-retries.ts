@@ -80,7 +80,7 @@ async function planOf(
   ids: readonly string[],
   filter: ListRunsOptions,
 ): Promise<Plan> {
-  const listed = ids.length > 0 ? [] : await client.runs(ns).list({ ...filter, status: 'failed' });
+  const listed = ids.length > 0 ? [] : await failedRuns(client, ns, filter);
   const known = new Map<string, Run | undefined>(
     listed.map((run) => [keyOf({ namespace: run.namespace ?? ns, id: run.id }), run]),
   );
@@ -106,6 +106,15 @@ async function planOf(
     else roots.set(keyOf({ namespace, id }), { namespace, id });
   }
   return { roots: [...roots.values()], skipped };
+}
+
+/** A retry is a change of its run. So the server's limit would select the same runs again when the command is repeated. */
+async function failedRuns(client: Client, ns: string, { limit, ...filter }: ListRunsOptions): Promise<Run[]> {
+  const all = await client.runs(ns).list({ ...filter, status: 'failed' });
+  if (limit === undefined) return all;
+  const open = all.filter(({ successor }) => !successor);
+  const latest = new Set(open.sort((a, b) => b.updatedAt.localeCompare(a.updatedAt)).slice(0, limit));
+  return all.filter((run) => latest.has(run));
 }
 
 function undefinedIfAbsent(error: unknown): undefined {
