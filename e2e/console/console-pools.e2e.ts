@@ -140,6 +140,7 @@ function poolTests(): void {
     expect(await ui.named('Run one').getByRole('button').count()).toBe(0);
     await ui.page.getByRole('link', { name: 'Continued by run' }).click();
     await ui.shows(/^Done.*Continues run one/, ui.page.locator('.run[aria-current=true]'));
+    expect(await ui.named('Messages').getByText('User', { exact: true }).count()).toBe(1);
     await ui.expectAccessible();
   });
 

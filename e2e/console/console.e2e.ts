@@ -330,4 +330,20 @@ function consoleTests(): void {
     await ui.lists('after', 'during', 'before');
     await ui.page.getByText('This node is unavailable').waitFor({ state: 'detached' });
   });
+
+  it('explains why it lists no runs of another region or of an unavailable group', async () => {
+    const pin = (ns: string, regions: string[]) =>
+      as('ada').request('PUT', `/admin/namespaces/${ns}`, { body: { regions, replicas: regions.length } });
+    await pin('eu-*', ['eu-west-1']);
+    await pin('us', ['us-west-2', 'us-east-1']);
+    await as('ada').runs('us').send('chat', null);
+    await ui.go('runs?q=eu-*');
+    await ui.shows('Open the console of a node in eu-west-1', ui.page.getByRole('alert'));
+    await ui.enter('Filter', 'us*');
+    await ui.shows('Queued1');
+    await cluster.node('node-2').kill();
+    await ui.shows('A group that stores runs of us* is unavailable', ui.page.getByRole('alert'));
+    await ui.go('namespaces');
+    await ui.shows('node-2 is down', ui.named('Needs attention'));
+  });
 }

@@ -28,8 +28,12 @@ export function Chat({ conversation }: { conversation: ConversationWithRuns }) {
   /** The parts that the user has opened. A message loses its own state when it leaves the screen. */
   const [opened] = useState(() => new Map<string, boolean>());
   const toEnd = () => list.current?.scrollToIndex(rows.length - 1, { align: 'end' });
-  const follow = useEffectEvent(() => follows && toEnd());
-  useEffect(() => void follow(), [rows, questions.length, error]);
+  const follow = useEffectEvent(() => {
+    if (follows) toEnd();
+    // A chat that fits on the screen has no scroll event that could bring it back to its end.
+    else if (list.current && list.current.scrollSize <= list.current.viewportSize) setFollows(true);
+  });
+  useEffect(() => follow(), [rows, questions.length, error]);
   const showTarget = useEffectEvent(() => {
     const index = rows.findIndex((row) => row && 'shown' in row && row.shown.run.body.id === target);
     if (index < 0) return;

@@ -35,8 +35,9 @@ export function timelineOf(
     // A message that is no longer stored was edited or removed. Its run stays with its tool calls, because it may have had effects.
     const isObsolete = start < 0 && body.status === 'done' && turns.length > 0;
     const calls = output.filter(({ kind }) => kind === 'call' || kind === 'result');
+    const isInputShown = start >= 0 || runs.some(({ run }) => run.successor && run.successor === body.id);
     const own = turnsOf(
-      isObsolete ? [{ role: 'assistant', parts: calls }] : messages.slice(start < 0 ? 0 : 1),
+      isObsolete ? [{ role: 'assistant', parts: calls }] : messages.slice(isInputShown ? 1 : 0),
     );
     const continues = stored.at(-1)?.role === 'assistant';
     rows.splice(end, 0, { shown, turns: own.map((turn) => ({ ...turn, continues })) });
