@@ -126,6 +126,20 @@ function poolTests(): void {
     expect(await runs.wait((await runs.get('root')).successor!)).toMatchObject({ output: 'Found.' });
   });
 
+  it('counts failures that it has not read, and reads them on request', async () => {
+    for (const n of [1, 2, 3]) await settle('a', `m${n}`, 'KeyError: plan');
+    await client.runs(`${prefix}a`).wait((await client.runs(`${prefix}a`).retry('m3')).id);
+    await ui.page.route(/status=failed/, (route) =>
+      route.continue({ url: route.request().url().replace('limit=1000', 'limit=3') }),
+    );
+    await signIn('runs');
+    await ui.shows(/^Failed≤ 3Queued/, ui.page.locator('.stats'));
+    await ui.shows(/^2KeyError/, causes());
+    await ui.click('button', 'Read older ones');
+    await ui.shows(/^Failed3Queued/, ui.page.locator('.stats'));
+    await ui.shows(/^3KeyError/, causes());
+  });
+
   it('shows the cause of a long traceback, and links a run with its successor', async () => {
     await settle('a', 'one', 'ValueError: the model was retired');
     await signIn('runs?status=failed');

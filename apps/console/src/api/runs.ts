@@ -18,7 +18,7 @@ export interface ListedRun extends Pick<
   readonly updated_at: string;
 }
 
-/** `paused` runs are delayed, sleep or wait for children. `failed` includes children, and runs that have a successor. */
+/** `paused` runs are delayed, sleep or wait for children. `failed` includes children, but no runs that have a successor. */
 type OpenCounts = Readonly<Record<'queued' | 'running' | 'waiting' | 'paused' | 'failed', number>>;
 
 export interface AgentRuns extends OpenCounts {

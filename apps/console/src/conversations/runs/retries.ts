@@ -43,7 +43,8 @@ export async function planRetries(
     // Clients can write a run that is its own ancestor.
     if (id === null || below.includes(id)) return run;
     const key = keyOfRun({ namespace, id });
-    if (!known.has(key)) known.set(key, client.runs(namespace).get(id));
+    const read = async (): Promise<SelectedRun> => ({ ...(await client.runs(namespace).get(id)), namespace });
+    if (!known.has(key)) known.set(key, read());
     return rootOf(await known.get(key)!, [...below, id]);
   };
   const roots = new Map<string, SelectedRun>();

@@ -15,7 +15,7 @@ interface Props {
   readonly onClose: () => void;
 }
 
-/** Shows what a retry of the selection does, and then its result. Closing it stops the retries that were not sent yet. */
+/** Shows the number of runs, and then the result of their retry. Closing it stops the retries that were not sent yet. */
 export function RetryDialog({ selection, onClose }: Props): ReactNode {
   const read = useRead(['retry-plan'], (client, signal) => planRetries(client, selection, signal));
   // A later read, as after a change of the focus, must not change the count that the user confirms.
