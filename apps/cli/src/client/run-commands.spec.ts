@@ -139,7 +139,8 @@ describe('runs retry', () => {
     [['t/a', 'a', '--agent', 'chat']],
     [['t/a', '--status', 'done']],
   ])('sends no request for %j', async (args) => {
-    const { code } = await node.run(['runs', 'retry', ...args, '--yes']);
+    const { code, err } = await node.run(['runs', 'retry', ...args, '--yes']);
+    expect(err).not.toContain('client.runs');
     expect({ code, received: node.received }).toEqual({ code: 2, received: [] });
   });
 });
