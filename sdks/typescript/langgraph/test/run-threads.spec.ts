@@ -1,5 +1,6 @@
 // Goal: whatever happens to a run's thread or graph, the run does its work or fails, and the thread stays usable.
 import { currentRun, RunFailed, type Runs } from '@agentstate/client';
+import { runGraph } from '@agentstate/langgraph';
 import { AIMessage } from '@langchain/core/messages';
 import {
   Annotation,
@@ -26,6 +27,7 @@ import {
   textOf,
   THREAD,
   until,
+  work,
 } from './serving.js';
 import { emptySaver } from './threads.js';
 
@@ -217,6 +219,33 @@ it.each(['retry', 'retryOf'])(
     expect([await texts(), payments]).toEqual([['hello', 'true', 'paid', 'done'], 1]);
   },
 );
+
+it('continues a child that the failure of its parent has stopped', async () => {
+  const { saver } = emptySaver();
+  let isStalled = false;
+  const stalls: Node = async (state) => {
+    const run = currentRun()!;
+    if (run.id !== run.firstId) return says('done')(state);
+    await says('partial')(state);
+    await run.flush();
+    isStalled = true;
+    return new Promise(() => undefined);
+  };
+  const child = runGraph(chain(says('paid'), stalls).compile({ checkpointer: saver }));
+  const { runs } = work(
+    saver.namespace,
+    async (run) => {
+      if (run.parent) return child(run);
+      const called = run.call('child', HELLO);
+      if (run.id !== run.firstId) return called;
+      await run.hold(() => until(() => isStalled));
+      throw new RunFailed('scripted');
+    },
+    { concurrency: 2 },
+  );
+  const { output } = await runs.wait((await runs.retry((await finish(runs)).id)).id);
+  expect(output).toBe('done');
+});
 
 it('never gives an answer to the next interrupt of a subgraph', async () => {
   const stored = emptySaver();

@@ -5,7 +5,14 @@
 // separately. The next attempt passes them to the SDK again.
 import { randomUUID } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
-import { RetryLater, type RunContext, RunFailed, RunInterrupted } from '@agentstate/client';
+import {
+  ChildRunError,
+  QuestionTimeoutError,
+  RetryLater,
+  type RunContext,
+  RunFailed,
+  RunInterrupted,
+} from '@agentstate/client';
 import { WorkUnit } from '@agentstate/client/session-log';
 import * as sdk from '@openai/agents-core';
 import type { HeldSession, Write } from './held-session.js';
@@ -15,6 +22,8 @@ import { Progress } from './progress.js';
 import { ToolCalls } from './tool-calls.js';
 
 const REJECTED_STATUSES: unknown[] = [400, 404, 413, 422];
+/** The SDK wraps these errors of a tool, but the worker needs them unchanged. */
+const ERRORS_OF_RUNS = [RunFailed, RetryLater, ChildRunError, QuestionTimeoutError].map(({ name }) => name);
 const FINAL_ERRORS = [
   sdk.UserError,
   sdk.MaxTurnsExceededError,
@@ -114,7 +123,8 @@ export class Attempt {
       return progress.fields.output;
     } catch (error) {
       await progress.flush().catch(() => undefined);
-      if (run.isStopped && this.result) await this.writeLast(await this.unsavedItems());
+      // A stopped child continues from its last step if its parent is retried.
+      if (run.isStopped && !run.parent && this.result) await this.writeStopped();
       else if (!run.signal.aborted) await this.undoProvisional();
       throw run.signal.aborted ? error : await this.failure(error);
     }
@@ -225,17 +235,21 @@ export class Attempt {
     return this.session.apply(`${this.run.key}/${this.step}`, this.progress.fields.write);
   }
 
-  private async writeLast(others: sdk.AgentInputItem[]): Promise<void> {
+  private async writeStopped(): Promise<void> {
+    const unsaved = await this.unsavedItems();
     await this.undoProvisional();
     // A stop may have interrupted a checkpoint.
     await this.write();
-    await this.session.apply(`${this.run.key}/${this.step + 1}`, await this.session.change(others));
+    await this.session.apply(`${this.run.key}/${this.step + 1}`, await this.session.change(unsaved));
   }
 
-  /** A suspended run is stopped without its handler, so the session needs the turn so far. */
-  private async writeProvisional(): Promise<void> {
+  /** A suspended run is stopped without its handler, and a failed one may never be retried. So the session needs their turn. */
+  private async writeProvisional(items?: sdk.AgentInputItem[]): Promise<void> {
     await this.undoProvisional();
-    const provisional = { id: randomUUID(), write: await this.session.change(await this.unsavedItems()) };
+    const provisional = {
+      id: randomUUID(),
+      write: await this.session.change(items ?? (await this.unsavedItems())),
+    };
     await this.progress.save((fields) => ({ ...fields, provisional }));
     await this.session.apply(provisional.id, provisional.write);
   }
@@ -275,7 +289,7 @@ export class Attempt {
   /** Fails the run if another attempt would end with the same error. */
   private async failure(error: unknown): Promise<unknown> {
     const cause = error instanceof sdk.ToolCallError ? error.error : undefined;
-    if (cause && [RunFailed.name, RetryLater.name].includes(cause.name)) return cause;
+    if (cause && ERRORS_OF_RUNS.includes(cause.name)) return cause;
     // The message stays out of the session, or the provider would reject all later runs.
     if (REJECTED_STATUSES.includes((error as { status?: unknown } | undefined)?.status) && this.isInModelCall)
       return new RunFailed(`the provider rejected the request: ${String(error)}`, { cause: error });
@@ -285,7 +299,8 @@ export class Attempt {
     const results = (await this.result?.catch(() => undefined))?.output.filter(
       ({ type }) => type === 'function_call_result',
     );
-    if (results && !(error instanceof sdk.InputGuardrailTripwireTriggered)) await this.writeLast(results);
+    if (results && !(error instanceof sdk.InputGuardrailTripwireTriggered))
+      await this.writeProvisional(results);
     return new RunFailed(String(error), { cause: error });
   }
 }

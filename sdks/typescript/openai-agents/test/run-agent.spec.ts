@@ -2,13 +2,13 @@
 // and serve the same agents with a scripted model, and disturb their workers.
 import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
-import { currentRun, RunFailed } from '@agentstate/client';
+import { currentRun, type Run, RunFailed, type RunHandler } from '@agentstate/client';
 import { AgentStateSession, runAgent } from '@agentstate/openai-agents';
 import * as sdk from '@openai/agents-core';
 import { removeAllTools } from '@openai/agents-core/extensions';
 import fc from 'fast-check';
 import { z } from 'zod';
-import { client, type Disturbance, type Question, World } from './world.js';
+import { client, type Disturbance, type Question, until, World } from './world.js';
 
 sdk.setTracingDisabled(true);
 // The clients of killed workers report their outage.
@@ -492,34 +492,110 @@ test('one agent and one session serve the tenants of a pool, each in its own nam
   await expect(notes.getItems()).rejects.toThrow('only in a run');
 });
 
-test('a successor continues after the approval and the payment of a failed run', async () => {
-  const stop = new AbortController();
-  onTestFinished(() => stop.abort());
-  const world = new World();
-  const model = script(world, APPROVAL);
-  let isDown = true;
-  const getStreamedResponse: sdk.Model['getStreamedResponse'] = (request) => {
-    if (isDown && world.steps.some(([name]) => name === 'refund')) throw new Error('the provider is down');
-    return model.getStreamedResponse(request);
-  };
-  const { agent } = shop(world, [], { model: { ...model, getStreamedResponse } });
-  const { runs, namespace } = world;
-  void runs.serve(runAgent(agent, client), {
-    retryDelayMs: 1,
-    signal: stop.signal,
-    onError: () => undefined,
+describe('a successor continues after the approval and the payment', () => {
+  const isFirst = () => currentRun()!.id === currentRun()!.firstId;
+  const hasPaid = (world: World) => world.steps.some(([name]) => name === 'refund');
+
+  /** Calls `disturb` in the middle of the response after the payment. */
+  function disturbed(world: World, disturb: () => unknown): Shape {
+    const model = script(world, APPROVAL);
+    async function* getStreamedResponse(request: sdk.ModelRequest) {
+      for await (const event of model.getStreamedResponse(request)) {
+        yield event;
+        if (isFirst() && hasPaid(world)) await disturb();
+      }
+    }
+    return shop(world, [], { model: { ...model, getStreamedResponse } });
+  }
+
+  /** Approves the questions of all runs, and retries the first run. `threadOf` returns the agent's thread. */
+  async function expectPaidOnce(
+    world: World,
+    handlers: Map<string | null, RunHandler>,
+    threadOf = () => 'chat',
+  ) {
+    const { runs, namespace } = world;
+    const stop = new AbortController();
+    onTestFinished(() => stop.abort());
+    void runs.serve(handlers, {
+      concurrency: 2,
+      retryDelayMs: 1,
+      signal: stop.signal,
+      onError: () => undefined,
+    });
+    const finish = async ({ id }: Run): Promise<Run> => {
+      for (; ; await setTimeout(10)) {
+        for (const one of await runs.list({ status: 'waiting' }))
+          for (const question of one.questions)
+            await runs.answer(one.id, question.id, world.answer(question.data as Question));
+        const run = await runs.get(id);
+        if (run.status === 'done' || run.status === 'failed') return run;
+      }
+    };
+    const failed = await finish(await runs.send('chat', 'first'));
+    expect(failed.status).toBe('failed');
+    expect(await finish(await runs.retry(failed.id))).toMatchObject({ status: 'done', output: DONE[0] });
+    expect([world.questions.length, world.steps.filter(([name]) => name === 'refund').length]).toEqual([
+      1, 1,
+    ]);
+    const items = await new AgentStateSession(client, { namespace, sessionId: threadOf() }).getItems();
+    const step = ['assistant', 'function_call', 'function_call_result'];
+    expect(items.map((item) => ('role' in item ? item.role : item.type))).toEqual([
+      'user',
+      ...step,
+      ...step,
+      'assistant',
+    ]);
+  }
+
+  test('after an outage of the provider', () => {
+    const world = new World();
+    const { agent } = disturbed(world, () => Promise.reject(new Error('the provider is down')));
+    return expectPaidOnce(world, new Map([[null, runAgent(agent, client)]]));
   });
-  const { id, questions } = await runs.wait((await runs.send('chat', 'first')).id);
-  await runs.answer(id, questions[0]!.id, true);
-  expect((await runs.wait(id)).status).toBe('failed');
-  isDown = false;
-  expect(await runs.wait((await runs.retry(id)).id)).toMatchObject({ status: 'done', output: DONE[0] });
-  expect(world.steps.map(([name]) => name)).toEqual(['model', 'look', 'model', 'refund', 'model']);
-  const items = await new AgentStateSession(client, { namespace, sessionId: 'chat' }).getItems();
-  expect(items.map((item) => ('role' in item ? item.role : item.type))).toEqual([
-    'user',
-    ...['assistant', 'function_call', 'function_call_result'],
-    ...['assistant', 'function_call', 'function_call_result'],
-    'assistant',
-  ]);
+
+  test('after a guardrail', () => {
+    const world = new World();
+    const execute = () => Promise.resolve({ tripwireTriggered: isFirst(), outputInfo: null });
+    const { agent } = shop(world, APPROVAL, { outputGuardrails: [{ name: 'out', execute }] });
+    return expectPaidOnce(world, new Map([[null, runAgent(agent, client)]]));
+  });
+
+  test('after the failure of the child of a tool', () => {
+    const world = new World();
+    const before = () => currentRun()!.call('check', null, { agent: 'child' });
+    const tools = [tool(world, 'check', { before, errorFunction: null })];
+    const { agent } = shop(world, [['Paying.', REFUND], ['Checking.', ['check', {}]], DONE], { tools });
+    const child = () => (isFirst() ? Promise.reject(new RunFailed('down')) : Promise.resolve());
+    return expectPaidOnce(
+      world,
+      new Map([
+        [null, runAgent(agent, client)],
+        ['child', child],
+      ]),
+    );
+  });
+
+  test('in a child that the failure of its parent has stopped', () => {
+    const world = new World();
+    let thread: string | undefined;
+    const { agent } = disturbed(world, () => {
+      thread = currentRun()!.thread;
+      return new Promise(() => undefined);
+    });
+    const parent: RunHandler = async ({ call, hold }) => {
+      const child = call('child', 'first', { agent: 'child' });
+      if (!isFirst()) return child;
+      await hold(() => until(() => thread !== undefined));
+      throw new RunFailed('down');
+    };
+    return expectPaidOnce(
+      world,
+      new Map([
+        [null, parent],
+        ['child', runAgent(agent, client)],
+      ]),
+      () => thread!,
+    );
+  });
 });

@@ -61,7 +61,8 @@ export class Attempt {
       this.run,
       () =>
         this.runTurn(config).catch(async (error: unknown) => {
-          if (this.run.isStopped) await this.keepPartialResponse();
+          // A stopped child continues from its last step if its parent is retried.
+          if (this.run.isStopped && !this.run.parent) await this.keepPartialResponse();
           throw error;
         }),
       () => this.askBesideWaits(),
