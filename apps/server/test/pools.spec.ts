@@ -4,7 +4,7 @@
  */
 import { until } from '../../../tools/launcher/until';
 import { ALL, type Claimed, RunsApi, stay } from './runs-api';
-import { KEY, startTestServer, type TestServer } from './test-server';
+import { claims, KEY, mint, startTestServer, type TestServer } from './test-server';
 
 let test: TestServer;
 let prefix: string;
@@ -132,6 +132,35 @@ describe('a claim of a pattern', () => {
       const response = await denied.call('POST', 'runs/claim', { owner: 'w', ttl: 9 });
       expect([response.status, response.json()]).toMatchObject([403, { code: 'namespace_denied' }]);
     }
+  });
+
+  it('can be repeated when its role loses or gains a tenant', async () => {
+    const server = await startTestServer({ CAP_KEY_ACTIVE: KEY, MAX_WATCHERS_PER_TOKEN: '2' });
+    const admin = mint(claims({ ns: 'admin://global', ops: ['ADMIN'] }));
+    const grant = (...names: string[]) =>
+      server.send('PUT', '/admin/roles/pool', {
+        json: { grants: [{ ns: names.map((name) => prefix + name), ops: ALL }] },
+        token: admin,
+      });
+    pool = new RunsApi(server, pool.ns);
+    await send('c', 'new');
+    await grant('a', 'b');
+    pool = new RunsApi(server, pool.ns, mint(claims({ ns: undefined, ops: undefined, roles: ['pool'] })));
+    for (const names of [['a'], ['a', 'c']]) {
+      const { cursor } = await news({});
+      const claiming = [1, 2, 3].map(() =>
+        pool.call('POST', 'runs/claim', { owner: 'w', ttl: 9, wait_seconds: 200 }),
+      );
+      const listening = [1, 2, 3].map(() =>
+        pool.call('POST', 'runs/news', { listener: 'ear', cursor, wait_seconds: 200 }),
+      );
+      // The limit refuses the third request, so the others are waiting.
+      await Promise.all([Promise.race(claiming), Promise.race(listening)]);
+      await grant(...names);
+      const statuses = (await Promise.all([...claiming, ...listening])).map(({ status }) => status);
+      expect(statuses.sort()).toEqual([429, 429, 503, 503, 503, 503]);
+    }
+    expect(idsOf(await pool.claim())).toEqual(['new']);
   });
 
   it.each([

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { FastifyReply } from 'fastify';
 import {
   ADMIN_NAMESPACE,
@@ -25,6 +26,8 @@ export interface Needs {
   readonly namespaces?: readonly string[];
   /** Whether it may change the objects of runs directly; see {@link Authorizer.authorizeRunsWrite}. */
   readonly writesRuns?: boolean;
+  /** Instead of `namespaces`: the result of {@link Authorizer.namespacesOf}. Any change of it ends the response. */
+  readonly patterns?: readonly NamespacePattern[];
 }
 
 /** The checks of tokens, region pins and rate limits. The stages of the pipeline call them in that order. */
@@ -200,7 +203,11 @@ export class Authorizer {
     const recheck = (): void => {
       try {
         const current = this.authenticator.capabilityOf(capability.token);
-        for (const name of namespaces) for (const one of operations) this.checkCapability(current, one, name);
+        if (needs.patterns)
+          this.checkUnchanged(needs.patterns, { ...request.access, capability: current }, operations);
+        else
+          for (const name of namespaces)
+            for (const one of operations) this.checkCapability(current, one, name);
         if (needs.writesRuns) this.authorizeRunsWrite({ ns, capability: current });
       } catch (error) {
         forget();
@@ -213,6 +220,18 @@ export class Authorizer {
     recheck();
     lost.signal.throwIfAborted();
     return lost.signal;
+  }
+
+  /** A pool must survive the loss of one tenant, so the error is one that clients retry. */
+  private checkUnchanged(
+    patterns: readonly NamespacePattern[],
+    access: Access,
+    operations: readonly CapabilityOperation[],
+  ): void {
+    if (isDeepStrictEqual(patterns, this.namespacesOf(access, operations))) return;
+    throw new StateError('not_ready', 'The namespaces of the token have changed. Repeat the request.', {
+      retry_after: 1,
+    });
   }
 
   /** Returns the capability with its operations on one namespace. */

@@ -96,7 +96,7 @@ export class ClaimsService {
       provenance: provenanceOf(request),
     };
     const admits = (ns: string): boolean => this.authorizer.admitsRequest(ns);
-    const needs = { ...WORKER_NEEDS, namespaces: patterns.map(({ text }) => text) };
+    const needs = { ...WORKER_NEEDS, patterns };
     return this.forClient(
       reply,
       { needs, waitMs: claim.waitMs },
