@@ -22,13 +22,13 @@ def plain(messages):
     return [kinds.get(part.part_kind) or part.content for one in messages for part in one.parts]
 
 
-def handler_of(refund, client, pay=None):
+def handler_of(refund, client, pay=None, requires_approval=True):
     async def stream(messages, info):
         for token in refund.model(plain(messages)):
             await refund.stall(token)
             yield {0: DeltaToolCall("pay", "{}", tool_call_id=str(uuid4()))} if token == CALL else token
 
-    tool = ai.Tool(pay or refund.pay, name="pay", requires_approval=True)
+    tool = ai.Tool(pay or refund.pay, name="pay", requires_approval=requires_approval)
     agent = ai.Agent(FunctionModel(stream_function=stream), tools=[tool])
     return run_agent(agent, AgentStateConversationStore(client, refund.served))
 
@@ -69,6 +69,17 @@ async def test_a_successor_continues_the_messages_that_the_provider_has_rejected
         run = await refund.retry(failed)
     assert (run.error, refund.steps) == (None, ["decide", "approve", "pay"])
     assert await history_of(refund, client) == [*earlier, *PAID]
+
+
+@pytest.mark.parametrize("requires_approval", [True, False])
+async def test_a_successor_fails_if_its_messages_are_gone(client, requires_approval):
+    refund = Refund(ConnectionError())
+    store = AgentStateConversationStore(client, refund.namespace)
+    async with refund.serving(client, handler_of(refund, client, requires_approval=requires_approval)):
+        failed = await refund.send("refund")
+        await store.delete_record("chat", expected_revision=(await store.read_record("chat")).revision)
+        run = await refund.retry(failed)
+    assert ("have expired or were deleted" in run.error, refund.steps.count("pay")) == (True, 1)
 
 
 async def test_a_child_continues_after_the_failure_of_its_parent(client):

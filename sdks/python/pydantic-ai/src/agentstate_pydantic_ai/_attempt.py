@@ -4,6 +4,7 @@ The conversation is saved before tools run, and before their results go to the m
 starts with the key of the run. The ``step`` of an event is the number of the run's messages before its own.
 """
 
+import re
 import uuid
 from collections.abc import Sequence
 from copy import copy
@@ -26,6 +27,9 @@ from ._store import AgentStateConversationStore
 from ._tools import StoredTools
 from ._waits import CallSections
 
+_OWN_STEP = re.compile(r"run_agent/\d+/|(approve|result)-\d+-\d+$")
+_LOST_MESSAGES = "the messages of this run have expired or were deleted; starting over would repeat its finished steps"
+
 
 class Attempt:
     def __init__(self, run: AsyncRunContext, store: AgentStateConversationStore, scope: str | None) -> None:
@@ -47,9 +51,15 @@ class Attempt:
     def _is_own(self, message: ai.ModelMessage) -> bool:
         return (message.run_id or "").startswith(self._run.key)
 
+    def _has_finished_steps(self) -> bool:
+        """Whether an earlier attempt has got an answer or run a tool. Its messages were stored before."""
+        return any(map(_OWN_STEP.match, [*self._run.answers, *self._run.unreached_steps]))
+
     async def finish(self, agent: AbstractAgent[Any, Any], prompt: Any, options: dict[str, Any]) -> Any:
         """Returns the output."""
         await self._load()
+        if not self._own and self._has_finished_steps():
+            raise RunFailed(_LOST_MESSAGES)
         self._step = len(self._own)
         kept = [one for one in self._run.output if one.step and one.step.isdigit() and int(one.step) < self._step]
         await self._run.resume(kept, lambda: str(self._step))

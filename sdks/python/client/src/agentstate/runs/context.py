@@ -82,6 +82,12 @@ class _Context:
         self._attempt.output.missing.dismiss()
         return self._attempt.journal.is_replaying
 
+    @property
+    def unreached_steps(self) -> Sequence[str]:
+        """The names of the effects and children that earlier attempts have stored, and this one has not called yet."""
+        with self._attempt.lock:
+            return self._attempt.journal.unreached_effects
+
     def raise_if_interrupted(self) -> None:
         """Raises ``RunInterrupted`` if the caller must end. ``emit`` and ``once`` call it."""
         self._attempt.driver.raise_if_interrupted()
