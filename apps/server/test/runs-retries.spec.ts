@@ -143,6 +143,24 @@ it('continues in a fork, and merges the successor although the fork has lost the
   expect(await api.report(claimed, { events: output('second') })).toMatchObject({ status: 200 });
 });
 
+it('refuses to merge an unfinished successor into a thread that has started a later run', async () => {
+  await payAndFail('a');
+  const fork = api.in(`${api.ns}-fork`);
+  await api.call('POST', 'fork', { to: fork.ns });
+  const id = await successorOf('a', fork);
+  await api.send('later');
+  const [later] = await api.claim();
+  await api.report(later!, { end: { type: 'done' } });
+  const merge = () => api.call('POST', 'merge', { from: fork.ns, on_conflict: 'theirs' });
+  expect((await merge()).json()).toMatchObject({
+    status: 409,
+    detail: expect.stringContaining(id) as string,
+  });
+  await fork.call('POST', `runs/${id}/stop`, {});
+  expect((await merge()).status).toBe(200);
+  expect(await api.claim()).toEqual([]);
+});
+
 it('counts a successor towards the quota, but not its repetition', async () => {
   await payAndFail('a');
   await api.configure({ quota: { objects: 3 } });

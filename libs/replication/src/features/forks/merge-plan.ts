@@ -60,6 +60,7 @@ export async function planMerge(
     after = next;
   } while (after !== undefined);
   for (const prefix of plan.runs.resultsToRestore) await compareWithPrefix(reads, plan, prefix);
+  plan.runs.checkSuccessors();
   plan.dropIgnored();
   if (copies) {
     const sides = { ns, fork: from, forkedSeq: origin.source.seq, mergedSeq: range.fromSeq };
@@ -150,6 +151,8 @@ class MergePlan {
   ) {}
 
   compare({ id, before: base, after: theirs }: Difference, ours: Uint8Array): void {
+    if (id.startsWith(RUN_IDS.failure) && base.length > 0 && !hasSameContent(ours, base))
+      this.runs.superseded(id);
     const expiryMs = expiryOf(theirs);
     this.expires ||= expiryMs < Infinity;
     if (expiryMs <= this.nowMs) return;

@@ -1,6 +1,8 @@
 import { type ComparedStream, RUN_IDS, RUN_TYPES, StateError, type Tags } from '#contracts';
 import { resultsOf } from '#state-machine';
 
+const UNFINISHED: readonly string[] = ['queued', 'running', 'waiting'];
+
 /** An object that doesn't exist has no fields. */
 interface Version {
   readonly id?: string;
@@ -15,6 +17,15 @@ export class MergedRuns {
   private readonly keptKeys = new Set<string>();
   private readonly takenKeys = new Set<string>();
   private readonly contestedFailures = new Set<string>();
+  /** The failures that the origin could no longer retry, and the ids of the successors that only the fork has. */
+  private readonly supersededFailures = new Set<string>();
+  private readonly newSuccessors = new Set<string>();
+  private readonly unfinishedRuns: Version[] = [];
+
+  /** The origin has changed or deleted an object that permitted a retry at the time of the fork. */
+  superseded(failureId: string): void {
+    this.supersededFailures.add(failureId);
+  }
 
   /** Both sides have changed an object. */
   resolved(takesTheirs: boolean, ours: Version, theirs: Version): void {
@@ -36,6 +47,20 @@ export class MergedRuns {
         `The merge would replace the running run ${JSON.stringify(ours.id)}. Stop it, or wait for it.`,
       );
     for (const key of keysOf(theirs)) this.takenKeys.add(key);
+    const { successor, status = '' } = theirs.tags ?? {};
+    if (successor !== undefined && ours.tags?.['successor'] === undefined)
+      this.newSuccessors.add(RUN_IDS.run + successor);
+    if (theirs.type === RUN_TYPES.run && UNFINISHED.includes(status)) this.unfinishedRuns.push(theirs);
+  }
+
+  /** Throws if the merge would continue a failed run whose retry the origin refuses. Call it after all comparisons. */
+  checkSuccessors(): void {
+    for (const { id = '', tags = {} } of this.unfinishedRuns)
+      if (this.newSuccessors.has(id) && this.supersededFailures.has(RUN_IDS.failure + (tags['thread'] ?? '')))
+        throw new StateError(
+          'conflict',
+          `The merge would add the successor ${JSON.stringify(id)}, but its thread has continued here. Stop it in the fork, or wait for it.`,
+        );
   }
 
   /** Whether an object is the result of a run that the origin keeps, or the failure of a thread with a conflict. */
