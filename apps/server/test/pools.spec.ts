@@ -118,8 +118,8 @@ describe('a claim of a pattern', () => {
     for (const id of ['a', 'b', 'c', 'd', 'e', 'f']) await send('slow', id);
     await test.send('PUT', `/admin/namespaces/${prefix}slow`, { json: { max_qps: 1 } });
     const startedMs = Date.now();
-    await oneByOne(pool, 2);
-    for (let at = 0; at < 4; at++) await pool.claim({ limit: 1 });
+    await oneByOne(pool, 2, { limit: 6 });
+    for (let at = 0; at < 4; at++) await pool.claim();
     const running = (await pool.call('GET', 'runs?status=running')).json<unknown[]>();
     expect(running.length).toBeLessThanOrEqual(1 + (Date.now() - startedMs) / 1_000);
   });

@@ -120,13 +120,13 @@ export class Authorizer {
     if (ns !== '') this.limitNamespace(ns);
   }
 
-  /** Counts a request for the rate limits of a namespace, and returns whether they allow it. */
-  admitsRequest(ns: string): boolean {
+  /** Counts a pool's turn for the rate limits of a namespace. Returns the runs that it may start: one second's worth. */
+  allowanceOf(ns: string): number {
     try {
       this.limitNamespace(ns);
-      return true;
+      return Math.min(this.config.rateLimitQps || Infinity, this.settingsOf(ns)?.maxQps ?? Infinity);
     } catch (error) {
-      if (error instanceof StateError && error.code === 'rate_limited') return false;
+      if (error instanceof StateError && error.code === 'rate_limited') return 0;
       throw error;
     }
   }

@@ -95,14 +95,14 @@ export class ClaimsService {
       runs,
       provenance: provenanceOf(request),
     };
-    const admits = (ns: string): boolean => this.authorizer.admitsRequest(ns);
+    const allowanceOf = (ns: string): number => this.authorizer.allowanceOf(ns);
     const needs = { ...WORKER_NEEDS, patterns };
     return this.forClient(
       reply,
       { needs, waitMs: claim.waitMs },
       {
         take: (signal) =>
-          this.engine.pools.claim({ ...claim, admits }, { ...writeOptions(request.access), signal }),
+          this.engine.pools.claim({ ...claim, allowanceOf }, { ...writeOptions(request.access), signal }),
         giveBack: ({ claims }) =>
           Promise.all(claims.map(({ ns, outcome }) => this.release({ ...claim, ns }, outcome.results))),
       },

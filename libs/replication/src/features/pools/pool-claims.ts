@@ -25,8 +25,8 @@ const OF_ONE_NAMESPACE: readonly ErrorCode[] = ['no_leader', 'not_ready', 'timeo
 export interface PoolClaim extends Omit<ClaimRequest, 'ns' | 'idempotency' | 'runs'> {
   readonly patterns: readonly NamespacePattern[];
   readonly runs: WorkerSettings;
-  /** Returns whether the rate limits of a namespace allow a claim. If not, it is offered again with the next poll. */
-  readonly admits?: (ns: string) => boolean;
+  /** Returns the runs that the rate limits of a namespace allow. With 0, it is offered again after the next poll. */
+  readonly allowanceOf?: (ns: string) => number;
 }
 
 export interface NamespaceClaim {
@@ -54,7 +54,7 @@ export class PoolClaims {
     },
   ) {}
 
-  async claim({ patterns, admits, ...request }: PoolClaim, limits: ClaimLimits): Promise<PoolClaimed> {
+  async claim({ patterns, allowanceOf, ...request }: PoolClaim, limits: ClaimLimits): Promise<PoolClaimed> {
     const { clock, router } = this.context;
     const endMs = clock.monotonicMs() + request.waitMs;
     router.refuseWhenDraining();
@@ -63,7 +63,9 @@ export class PoolClaims {
     while (!router.isDraining && !limits.signal.aborted && clock.monotonicMs() < endMs + limits.timeoutMs) {
       const turns = await board.take(request.limit, Math.max(0, endMs - clock.monotonicMs()), limits.signal);
       if (turns.length === 0) break;
-      const admitted = turns.filter(({ ns }) => admits?.(ns) ?? true);
+      const admitted = turns
+        .map(({ ns, limit }) => ({ ns, limit: Math.min(limit, Math.ceil(allowanceOf?.(ns) ?? limit)) }))
+        .filter(({ limit }) => limit > 0);
       const claims = await this.claimTurns(admitted, request, limits);
       if (claims.length > 0) return { claims, warning: warningOf(board.failures.errors) };
     }
@@ -116,7 +118,7 @@ export class PoolClaims {
   /** Runs that have started must reach their worker, so an error is thrown only if there are none. */
   private async claimTurns(
     turns: readonly Turn[],
-    request: Omit<PoolClaim, 'patterns' | 'admits'>,
+    request: Omit<PoolClaim, 'patterns' | 'allowanceOf'>,
     limits: ClaimLimits,
   ): Promise<readonly NamespaceClaim[]> {
     const claims: NamespaceClaim[] = [];
