@@ -1,4 +1,5 @@
 import { randomUUID } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
 import {
   ChildRunError,
   Client,
@@ -93,6 +94,32 @@ describe.each([
       suffix,
     );
     expect([run.output, effects]).toEqual(['up', ['pay']]);
+  });
+
+  it('keeps the result of an effect that a stopped child was running', async () => {
+    const run = await retried(
+      async ({ id, namespace, input, once, call }) => {
+        if (input === null) return Promise.all([call('paying', 'paying'), call('failing', 'failing')]);
+        if (input === 'failing') {
+          await until('the payment', () => effects.includes('pay'));
+          return provider();
+        }
+        return once('pay', async () => {
+          effects.push('pay');
+          const objects = new Client(url, { token: null }).namespace(namespace);
+          await until(
+            'the stop',
+            async () => !isDown || (await objects.get(`runs/run/${id}`)).tags['stopping'],
+          );
+          // Lets the worker learn of the stop.
+          await setTimeout(200);
+          return 'paid';
+        });
+      },
+      seconds,
+      suffix,
+    );
+    expect([run.output, effects]).toEqual([['paid', 'up'], ['pay']]);
   });
 
   it('continues failed and stopped children, but not one whose failure was handled', async () => {

@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 import httpx2
 import pytest
+from nodes import until
 from serving import DEADLINE, block, ended, pool
 
 import agentstate
@@ -132,3 +133,31 @@ def test_a_run_fails_although_a_quota_refuses_its_notes(url, client, runs, names
 
     with pool("Client", url, namespace, {None: handle}):
         assert "RunFailed: no result" in ended(client, runs.send("thread", None)).error
+
+
+@pytest.mark.parametrize("suffix", ["", "*"])
+def test_a_stopped_child_keeps_the_result_of_its_running_effect(suffix, url, client, runs, namespace):
+    payments, has_failed = [], threading.Event()
+
+    async def pay(key):
+        payments.append(key)
+        await block("AsyncClient", has_failed)
+        # Lets the worker learn of the stop.
+        await asyncio.sleep(0.2)
+
+    async def child(run):
+        await run.once("pay", pay)
+
+    async def parent(run):
+        called = asyncio.ensure_future(call_child(run))
+        with run.hold():
+            await asyncio.to_thread(until, "the payment", lambda: payments)
+        fail_first_run(run)
+        await called
+
+    with pool("AsyncClient", url, namespace + suffix, {None: parent, "child": child}, concurrency=2):
+        failed = ended(client, runs.send("thread", None))
+        has_failed.set()
+        ended(client, runs.list(agent="child")[0])
+        assert ended(client, runs.retry(failed.id)).status == "done"
+    assert len(payments) == 1

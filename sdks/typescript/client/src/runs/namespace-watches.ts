@@ -58,7 +58,7 @@ export class NamespaceWatches implements ChangeSource {
     for await (const event of this.ns.watch({ ...STOPS, bookmarks: true, ...this.optionsOf('stops') })) {
       if (!this.isReady) this.onReady();
       this.isReady = true;
-      if (event.type === 'PUT') this.notify(event.object, (turn) => turn.interrupt('stopped'));
+      if (event.type === 'PUT') this.notify(event.object, (turn) => turn.stop(event.object));
     }
   }
 

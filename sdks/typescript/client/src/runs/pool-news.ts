@@ -154,7 +154,7 @@ export class PoolNews implements ChangeSource {
   private deliver(tenant: Tenant, objects: readonly StoredObject[]): void {
     for (const object of [...objects].sort((a, b) => a.commit_seq - b.commit_seq))
       for (const turn of turnsFor(tenant, object)) {
-        if (object.tags['stopping'] !== undefined) turn.interrupt('stopped');
+        if (object.tags['stopping'] !== undefined) turn.stop(object);
         else if (object.tags['listener'] === this.parts.listener) turn.receive(outcomesOf(object));
       }
   }

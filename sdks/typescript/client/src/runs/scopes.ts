@@ -40,6 +40,10 @@ export class Scopes {
     return this.current.flatMap(({ effect }) => effect ?? []);
   }
 
+  get hasRunningEffect(): boolean {
+    return [...this.running.keys()].some(({ effect }) => effect);
+  }
+
   /** The innermost `once` or `hold`. Without `AsyncLocalStorage`, the one that began last stands for it. */
   get parent(): number | undefined {
     const scopes = asyncStorage(SCOPES) ? this.current : [...this.running.keys()];

@@ -1,4 +1,5 @@
 // A worker's turn on a thread, from the claim of its run to the report that ends the attempt.
+import type { StoredObject } from '../objects.js';
 import { withTraceparent } from '../sharing/trace.js';
 import { jsonBytes } from '../streams/content.js';
 import { reasonOf } from '../transport/waiting.js';
@@ -76,6 +77,14 @@ export class Turn {
 
   interrupt(reason: Reason): void {
     this.driver.interrupt(reason);
+  }
+
+  /** A child that a retry can continue first gets time for its running effect. The response to that result interrupts it. */
+  stop({ body }: StoredObject): void {
+    const { driver } = this;
+    const isKept = (Object(body) as { readonly kept?: unknown }).kept === true;
+    if (!isKept || !driver.scopes.hasRunningEffect) return this.interrupt('stopped');
+    void isWithin(STOP_GRACE_MS, driver.closed).then(() => driver.isClosed || this.interrupt('stopped'));
   }
 
   receive(outcomes: Outcomes): void {

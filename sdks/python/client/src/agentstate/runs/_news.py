@@ -21,7 +21,7 @@ from ._jobs import Flag, Job
 from ._obstacles import Obstacles
 from ._routes import Routes
 from ._turn import Turn
-from ._watches import STOPS, outcomes_of
+from ._watches import STOPS, is_kept, outcomes_of
 
 # The server's limit for one request.
 _MAX_NAMESPACES = 1_000
@@ -149,7 +149,7 @@ class News:
                     if not turn.attempt.claimed.is_affected_by(key, stored.commit_seq):
                         continue
                     if "stopping" in stored.tags:
-                        turn.driver.interrupt("stopped")
+                        turn.stop(is_kept(stored))
                     elif stored.tags.get("listener") == self._listener:
                         turn.attempt.receive(outcomes)
 

@@ -8,6 +8,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from .._concurrency.runtimes import result_of
@@ -54,6 +55,14 @@ class Turn:
         self._has_slot = Flag()
         worker.slots.admit(self.driver, self._has_slot.set)
         self._lease._held.on_end = self._on_lease_end
+
+    def stop(self, is_kept: bool) -> None:
+        """A child that a retry can continue first gets time for its running effect, until that result is stored."""
+        interrupt = partial(self.driver.interrupt, "stopped")
+        if is_kept and any(scope.effect for scope in self.driver.scopes.running):
+            self.worker.outbox.timers.call_later(_STOP_GRACE_SECONDS, interrupt)
+        else:
+            interrupt()
 
     def drain(self) -> None:
         """Lets the work under way finish, and then closes the attempt."""

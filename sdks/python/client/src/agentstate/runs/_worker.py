@@ -324,10 +324,8 @@ class Worker:
                 self._is_watching = True
                 self._has_room.set()
 
-        def on_stop(key: str, commit_seq: int) -> None:
-            self._timers.call_soon(
-                partial(self._notify, key, commit_seq, lambda turn: turn.driver.interrupt("stopped"))
-            )
+        def on_stop(key: str, commit_seq: int, is_kept: bool) -> None:
+            self._timers.call_soon(partial(self._notify, key, commit_seq, lambda turn: turn.stop(is_kept)))
 
         await self._off_loop(self._watches.follow_stops(on_event, on_stop))
 
