@@ -1,4 +1,4 @@
-/** Goal: the receipt of a removal shows what it found, and until when backups have it. Method: a real server. */
+/** Goal: the receipt of a removal has the counts of its data, and says until when backups have it. Method: a real server. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';

@@ -235,7 +235,7 @@ export class RunDesk implements StateFollower {
     });
   }
 
-  /** Runs work that reads the state, and tells the pools about its changes. An error ends all waits. */
+  /** Runs work that reads the state, and notifies the pools of its changes. An error ends all waits. */
   private guarded(work: () => void): void {
     if (this.isClosed) return;
     if (!this.replica.isLeader || this.replica.isRemoved) return this.options.onLost();

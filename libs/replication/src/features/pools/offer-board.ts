@@ -106,7 +106,7 @@ export class OfferBoard {
       this.serve();
       if (waitMs === 0 || signal.aborted) leave();
       if (!this.idle.has(worker)) return;
-      // The leaders must know of an idle worker to keep slots for its runs.
+      // The leaders must track an idle worker to keep slots for its runs.
       for (const [group, { poll, error }] of this.groups) if (!poll?.isIdle && !error) this.poll(group);
     });
   }

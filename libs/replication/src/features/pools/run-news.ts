@@ -38,7 +38,7 @@ export interface News {
 }
 
 /**
- * Tells the workers of pools about stops and about the outcomes of waits, in place of two watches for each namespace. A
+ * Notifies the workers of pools of stops and of the outcomes of waits, in place of two watches for each namespace. A
  * node collects them from its replica of a group, or from the leader if it has no current one.
  */
 export class RunNews {
