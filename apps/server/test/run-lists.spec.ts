@@ -36,11 +36,11 @@ async function fail(name: string, id: string, agent?: string): Promise<void> {
 
 async function list(search: string, api = pool): Promise<Listed[]> {
   const runs: Listed[] = [];
-  for (let cursor: unknown = ''; cursor !== undefined;) {
+  for (let cursor: string | undefined = ''; cursor !== undefined;) {
     const response = await api.call('GET', `runs?${search}${cursor && `&cursor=${cursor}`}`);
     expect(response.status).toBe(200);
     runs.push(...response.json<Listed[]>());
-    cursor = response.headers['x-next-cursor'];
+    cursor = response.headers['x-next-cursor']?.toString();
   }
   return runs;
 }

@@ -78,6 +78,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const erasure = erasurePart(context, settings, snapshots, removals.end);
   const diskRelief = diskReliefPart(context);
   const repair = repairPart(context, settings, snapshots.operations);
+  const forMoves = { namespaces: namespaces.operations, snapshots: snapshots.operations };
   return {
     parts: [
       time,
@@ -106,11 +107,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       membershipPart(context, settings, namespaces.operations, reservations.members),
       removalDrainPart(context, settings.removalDrain),
       regions,
-      balancePart(context, settings, {
-        namespaces: namespaces.operations,
-        snapshots: snapshots.operations,
-        regions: regions.planner,
-      }),
+      balancePart(context, settings, { ...forMoves, regions: regions.planner }),
       erasure,
       removals,
       healthPart(context, { ...settings, electionTimeoutMs: electionTimeoutMs(settings) }),

@@ -187,7 +187,7 @@ export class RunNews {
         try {
           if (router.isDraining || isDone() || waitMs === 0 || signal?.aborted) end();
         } catch (error) {
-          reject(error as Error);
+          reject(error instanceof Error ? error : new Error(String(error)));
           end();
         }
       };
