@@ -16,7 +16,7 @@ function storeRuns(group: MeteredGroup): void {
   const other = { op: 'put', id: 'runs/other', type: 't', bodyJson: '0', tags: {}, parents: [] } as const;
   for (const ns of ['a', 'without-runs', 'b']) group.succeed({ kind: 'write', ns, operations: [other] });
   for (const ns of ['a', 'b']) {
-    reportRuns(group, [startRun(group, ns, { id: 'failed' })], { end: { type: 'fail', error: 'no' } });
+    reportRuns(group, [startRun(group, ns, { id: 'done' })], { end: { type: 'done', outputJson: 'null' } });
     startRun(group, ns, { id: 'running', agent: 'chat' });
     for (let at = 0; at < RUNS; at++) sendRun(group, ns, { id: `r${at}` });
   }
@@ -52,19 +52,19 @@ it('indexes stored runs in steps, while they change', () => {
     counts: [
       { state: 'queued', count: RUNS - 2 },
       { state: 'running', agent: 'chat', count: 1 },
+      { state: 'done', count: 1 },
       { state: 'stopped', count: 2 },
-      { state: 'failed', count: 1 },
     ],
   });
   expect(nextFirstQueue(late.store, undefined)?.id).toBe('runs/queue/r1');
-  const failed = evaluateRead(late.store, {
+  const done = evaluateRead(late.store, {
     kind: 'runs',
     ns: 'a',
     patterns: PATTERNS,
-    status: 'failed',
+    status: 'done',
     limit: 9,
   });
-  expect(failed).toMatchObject({ found: [{ ns: 'b' }, { ns: 'a' }] });
+  expect(done).toMatchObject({ found: [{ ns: 'b' }, { ns: 'a' }] });
 });
 
 it('counts the rows of the index among those of their namespace, which a pin erases from snapshots', () => {
