@@ -99,10 +99,14 @@ export function withQuestion(turns: readonly Turn[], { input, continues }: ChatR
 export function inServingOrder(sent: readonly ChatRun[]): ChatRun[] {
   const ordered: ChatRun[] = [];
   for (const run of sent) {
+    if (!run.continues) {
+      ordered.push(run);
+      continue;
+    }
     const failedAt = ordered.findIndex(({ id }) => id === run.continues);
     const wasQueued = (other: ChatRun, at: number): boolean =>
       at > failedAt && (!isFinished(other) || Date.parse(other.updatedAt) > Date.parse(run.createdAt));
-    const place = run.continues ? ordered.findIndex(wasQueued) : -1;
+    const place = ordered.findIndex(wasQueued);
     ordered.splice(place < 0 ? ordered.length : place, 0, run);
   }
   return ordered;
