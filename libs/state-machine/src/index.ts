@@ -52,7 +52,7 @@ export {
   type OwnershipChanges,
 } from './rows/ownerships';
 export { isCutOff, nextTrimmed, type TimedPosition } from './retention/next-trimmed';
-export { nextExpiryMs } from './retention/next-expiry';
+export { firstTimerMs, nextExpiry, nextExpiryMs } from './retention/next-expiry';
 export { type ObjectDump, openDump } from './snapshots/open-dump';
 export {
   attemptsError,

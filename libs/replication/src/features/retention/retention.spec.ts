@@ -1,7 +1,8 @@
 import { decodeCommand, encodeCommand } from '#codec';
 import { type CommitSeq, EntryKind, groupId, type LogEntry, type LogIndex, type Term } from '#contracts';
-import type { Ownership } from '#state-machine';
+import { ApplyBatch, type Ownership } from '#state-machine';
 import { MemoryStateStore, sha256, SimClock } from '#testkit';
+import type { StateFollower } from '../../group/applied-state';
 import { NamespaceOwnership } from '../../group/namespace-ownership';
 import { Proposals } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
@@ -13,7 +14,7 @@ const KEPT_COMMITS = 1;
 /** Time of the commands in the log: shortly before the test's clock starts. */
 const WRITTEN_MS = 1_699_999_999_800;
 
-const put = (index: number, ttlSeconds?: number): LogEntry => ({
+const put = (index: number, ttlSeconds?: number, notBeforeMs?: number): LogEntry => ({
   index: index as LogIndex,
   term: 1 as Term,
   kind: EntryKind.normal,
@@ -22,7 +23,16 @@ const put = (index: number, ttlSeconds?: number): LogEntry => ({
       kind: 'write',
       ns: 'agent://kept',
       operations: [
-        { op: 'put', id: `o-${index}`, type: 'thing', bodyJson: '1', tags: {}, parents: [], ttlSeconds },
+        {
+          op: 'put',
+          id: `o-${index}`,
+          type: 'thing',
+          bodyJson: '1',
+          tags: {},
+          parents: [],
+          ttlSeconds,
+          notBeforeMs,
+        },
       ],
     },
     WRITTEN_MS,
@@ -70,7 +80,19 @@ async function startRetention(
     log: { space: () => 'ok' },
     time,
   });
-  const replica = { ...led, proposals } as unknown as Replica;
+  const followers = new Set<StateFollower>();
+  const follow = (follower: StateFollower) => {
+    followers.add(follower);
+    return () => followers.delete(follower);
+  };
+  const apply = ({ index, term, data }: LogEntry): void => {
+    const batch = new ApplyBatch(store, sha256);
+    batch.apply(index, term, data);
+    const writes = batch.finish();
+    store.write(writes);
+    for (const follower of followers) follower.wrote(writes);
+  };
+  const replica = { ...led, proposals, follow } as unknown as Replica;
   const retention = new Retention({
     driver: { all: () => [replica].values() },
     trimming: { check: () => Promise.resolve(), due: () => undefined },
@@ -87,7 +109,7 @@ async function startRetention(
     if (ms === ROUND_MS) retention.tick();
     await new Promise(setImmediate);
   };
-  return { proposed, pass, retention };
+  return { proposed, pass, retention, apply, clock, followers };
 }
 
 /** Returns the commands that a leader with too much history proposes in two rounds. */
@@ -125,6 +147,21 @@ test('a leader proposes an expiry when it is due, not in the next round', async 
   await pass(1);
   retention.stop();
   expect(proposed).toEqual(['expire']);
+});
+
+/** Goal: a short sleep of a run ends on time. Method: timers that are set after a round, and due before the next. */
+test('a leader proposes an expiry for a timer that is shorter than a round', async () => {
+  const { proposed, pass, retention, apply, clock, followers } = await startRetention([put(1)], {
+    isReadyLeader: true,
+  });
+  await pass(ROUND_MS);
+  apply(put(2, undefined, clock.wallMs() + 100));
+  apply(put(3, undefined, clock.wallMs() + 10));
+  await pass(9);
+  expect(proposed).toEqual([]);
+  await pass(1);
+  retention.stop();
+  expect([proposed, followers.size]).toEqual([['expire'], 0]);
 });
 
 test.each([

@@ -4,6 +4,7 @@ import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs, type ReplicaJobsOptions } from '../../group/replica-jobs';
 import type { Clock } from '../../ports';
+import { ExpiryAlarm } from './expiry-alarm';
 import type { HistoryTrimming } from './history-trimming';
 import type { RetentionLimit } from './retention-limits';
 
@@ -20,8 +21,6 @@ export interface RetentionOptions extends ReplicaJobsOptions {
 /** Maximum number of objects or history rows that one command removes, so that applying it never blocks for long. */
 const ROWS_PER_COMMAND = 256;
 const PROPOSAL_TIMEOUT_MS = 10_000;
-/** Objects that expire shortly after each other are removed together, at most this late. */
-const EXPIRY_PAUSE_MS = 20;
 /** A log that is ahead of the clock records its time this often, because the next leader continues from that time. */
 const UNRECORDED_MS = 5_000;
 
@@ -32,31 +31,30 @@ const UNRECORDED_MS = 5_000;
 export class Retention {
   private readonly checks: ReplicaJobs;
   private readonly removals: ReplicaJobs;
-  private readonly cancelExpiry = new Map<Replica, () => void>();
+  private readonly alarms = new Map<Replica, ExpiryAlarm>();
 
   constructor(private readonly options: RetentionOptions) {
     this.checks = new ReplicaJobs(options, (replica) => options.trimming.check(replica));
-    this.removals = new ReplicaJobs(options, (replica) =>
-      this.removeDue(replica).finally(() => this.startAtNextExpiry(replica)),
-    );
+    this.removals = new ReplicaJobs(options, (replica) => this.removeDue(replica));
   }
 
   tick(): void {
     this.checks.tick();
     this.removals.tick();
+    this.closeUnusedAlarms();
   }
 
   stop(): void {
     this.checks.stop();
     this.removals.stop();
-    for (const cancel of this.cancelExpiry.values()) cancel();
+    this.closeUnusedAlarms();
   }
 
   private async removeDue(replica: Replica): Promise<void> {
     const { clock, trimming } = this.options;
-    while (this.removals.holds(replica) && replica.isReadyLeader) {
+    while (this.leads(replica)) {
       const command = this.due(replica) ?? trimming.due(replica);
-      if (command === undefined) return;
+      if (command === undefined) return this.alarmOf(replica).setToNextExpiry();
       const deadlineMs = clock.monotonicMs() + PROPOSAL_TIMEOUT_MS;
       // A command that is rejected now, for example while a namespace starts to move, may succeed at the next tick.
       if ((await replica.proposals.submit({ command, deadlineMs })).kind === 'rejected') return;
@@ -65,9 +63,8 @@ export class Retention {
 
   private due(replica: Replica): Command | undefined {
     const nowMs = replica.time.nowMs();
-    const expiryMs = nextExpiryMs(replica.store);
     const isUnrecorded = nowMs - Math.max(replica.appliedTimeMs, this.options.time.nowMs()) > UNRECORDED_MS;
-    if (expiryMs !== undefined && (expiryMs <= nowMs || isUnrecorded))
+    if (nextExpiryMs(replica.store, isUnrecorded ? undefined : nowMs) !== undefined)
       return { kind: 'expire', limit: ROWS_PER_COMMAND };
     const limit = this.options.retentionOf(replica);
     const oldest = oldestCommit(replica.store);
@@ -80,16 +77,22 @@ export class Retention {
       : undefined;
   }
 
-  /** Reads compare expiry times with the log's time, so an object expires once a command carries a later time. */
-  private startAtNextExpiry(replica: Replica): void {
-    this.cancelExpiry.get(replica)?.();
-    this.cancelExpiry.delete(replica);
-    if (!this.removals.holds(replica) || !replica.isReadyLeader) return;
-    const { clock, intervalMs } = this.options;
-    const inMs = (nextExpiryMs(replica.store) ?? Infinity) - replica.time.nowMs();
-    // Later expiries wait for the next tick. None is missed, because a TTL is at least one second.
-    if (inMs <= 0 || inMs >= intervalMs) return;
-    const cancel = clock.after(Math.max(inMs, EXPIRY_PAUSE_MS), () => this.removals.start(replica));
-    this.cancelExpiry.set(replica, cancel);
+  private alarmOf(replica: Replica): ExpiryAlarm {
+    const onDue = (): void => this.removals.start(replica);
+    const alarm = this.alarms.get(replica) ?? new ExpiryAlarm(replica, { ...this.options, onDue });
+    this.alarms.set(replica, alarm);
+    return alarm;
+  }
+
+  private leads(replica: Replica): boolean {
+    return this.removals.holds(replica) && replica.isReadyLeader;
+  }
+
+  private closeUnusedAlarms(): void {
+    for (const [replica, alarm] of this.alarms) {
+      if (this.leads(replica)) continue;
+      alarm.close();
+      this.alarms.delete(replica);
+    }
   }
 }
