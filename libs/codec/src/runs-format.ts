@@ -33,18 +33,27 @@ export function readRuns(reader: ByteReader): RunsCommand {
   const [ns, head] = [reader.string(), reader.string()];
   const texts: string[] = [];
   while (reader.remaining > 0) texts.push(reader.string());
-  const textAt = (index: number): string => {
-    const text = texts[index];
-    if (text === undefined) throw new RangeError('missing text');
-    return text;
-  };
   try {
-    const action = JSON.parse(head, (name, value: unknown) =>
-      isJsonText(name, value) ? textAt(value as number) : value,
-    ) as RunAction;
+    const action = JSON.parse(head) as RunAction;
+    insertTexts(action, texts);
     if (Object.hasOwn(ACTIONS, action.type)) return { kind: 'runs', ns, action };
   } catch {
     // Reported below.
   }
   throw new CodecError('unknown action of runs');
+}
+
+/** A reviver would make `JSON.parse` ten times slower. */
+function insertTexts(value: unknown, texts: readonly string[]): void {
+  if (typeof value !== 'object' || value === null) return;
+  if (Array.isArray(value)) {
+    for (const item of value) insertTexts(item, texts);
+    return;
+  }
+  const members = value as Record<string, unknown>;
+  for (const name in members) {
+    const member = members[name];
+    if (!isJsonText(name, member)) insertTexts(member, texts);
+    else if ((members[name] = texts[member as number]) === undefined) throw new RangeError('missing text');
+  }
 }

@@ -49,17 +49,17 @@ export function encodeUtf8(text: string): Uint8Array {
   return bytes;
 }
 
+/** One list for each short length. Joining single characters would build a tree that each reader has to flatten. */
+const CODES = Array.from({ length: SHORT_CHARACTERS + 1 }, (_, length) => Array.from({ length }, () => 0));
+
 /** Decodes bytes `start` to `end` as UTF-8. Throws a {@link CodecError} on malformed bytes. */
 export function decodeUtf8(bytes: Uint8Array, start = 0, end = bytes.length): string {
   if (end - start <= SHORT_CHARACTERS) {
-    let text = '';
-    let index = start;
-    for (; index < end; index++) {
-      const byte = bytes[index] as number;
-      if (byte >= 0x80) break;
-      text += String.fromCharCode(byte);
-    }
-    if (index === end) return text;
+    const codes = CODES[Math.max(0, end - start)] as number[];
+    let allBits = 0;
+    for (let index = 0; index < codes.length; index++)
+      allBits |= codes[index] = bytes[start + index] as number;
+    if (allBits < 0x80) return String.fromCharCode.apply(null, codes);
   }
   try {
     return decoder.decode(bytes.subarray(start, end));
