@@ -121,7 +121,6 @@ export {
 } from './runs/free-queues';
 export { hasRunIndex } from './runs/index-backfill';
 export { NO_AGENT } from './rows/run-index';
-export { jsonOfFields } from './runs/run-fields';
 export { isWorkOfRun } from './runs/work-of-run';
 export { isRunName, resultsOf, StoredRun } from './runs/stored-run';
 export { epochAt } from './streams/epochs';

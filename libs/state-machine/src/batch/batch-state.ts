@@ -22,7 +22,7 @@ import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } 
 import { readRules, Rules, writeRules } from '../rows/rules-row';
 import { isIdOfRun, RunIndexer } from '../rows/run-index';
 import { Budget } from '../store/budget';
-import { equalBytes } from '../store/key-map';
+import { equalBytes, hasPrefix } from '../store/key-map';
 import { Overlay } from '../store/overlay';
 import type { StateReader } from '../store/state-reader';
 import { ROW_BYTES, STEP_BYTES, type Steps } from '../store/steps';
@@ -78,7 +78,7 @@ export interface TouchedObject extends Pick<ChangePlace, 'seq' | 'operation'> {
 const RUNS_PREFIX = encodeUtf8(RUN_IDS.all);
 
 export function isIdOfRuns(id: Uint8Array): boolean {
-  return id[0] === RUNS_PREFIX[0] && equalBytes(id.subarray(0, RUNS_PREFIX.length), RUNS_PREFIX);
+  return hasPrefix(id, 0, RUNS_PREFIX);
 }
 
 /** The state that the commands of a batch read and change. Its methods keep the tables consistent. */
@@ -364,8 +364,8 @@ export class BatchState {
 function addLabelChanges(changes: LabelChange[], { ns, id, previous, version }: UnindexedChange): void {
   const [before, after] = [previous?.labels, version?.labels];
   if (before && after && equalBytes(before, after)) return;
-  if (before) changes.push({ ns, id, labels: before, isPut: false });
-  if (after) changes.push({ ns, id, labels: after, isPut: true });
+  if (before) changes.push({ ns, id, labels: before, isPut: false, other: after });
+  if (after) changes.push({ ns, id, labels: after, isPut: true, other: before });
 }
 
 export function emptyNamespace(name: string, number: number): OpenNamespace {

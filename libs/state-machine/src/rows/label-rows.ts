@@ -3,7 +3,7 @@ import { ByteReader, ByteWriter } from '#codec';
 import { NO_VALUE } from '../store/format';
 import { readLabelBytes } from './head-row';
 import { tagKey, typeKey } from '../store/keys';
-import { keyString } from '../store/key-map';
+import { equalBytes, keyString } from '../store/key-map';
 import type { WriteSet } from '../store/state-reader';
 
 /** Adds or removes the index rows of one version. */
@@ -12,11 +12,21 @@ export interface LabelChange {
   readonly id: Uint8Array;
   readonly labels: Uint8Array;
   readonly isPut: boolean;
+  /** The labels of the version on the other side of the change. The rows that both have can stay as they are. */
+  readonly other?: Uint8Array | undefined;
 }
 
-export function labelKeys({ ns, id, labels }: LabelChange): readonly Uint8Array[] {
+export function labelKeys({ ns, id, labels, other }: LabelChange): readonly Uint8Array[] {
   const { type, tags } = readLabelBytes(labels);
-  return [typeKey(ns, type, id), ...tags.map(([key, value]) => tagKey(ns, key, value, id))];
+  const kept = other && readLabelBytes(other);
+  const keys = kept && equalBytes(kept.type, type) ? [] : [typeKey(ns, type, id)];
+  // Tags are sorted, and mostly keep their places.
+  tags.forEach(([key, value], at) => {
+    const same = kept?.tags[at];
+    if (!same || !equalBytes(same[0], key) || !equalBytes(same[1], value))
+      keys.push(tagKey(ns, key, value, id));
+  });
+  return keys;
 }
 
 export function countLabelRows({ labels }: Pick<LabelChange, 'labels'>): number {

@@ -11,7 +11,7 @@ import {
   type Tags,
 } from '#contracts';
 import { NO_VALUE, Table } from '../store/format';
-import { equalBytes, keyString } from '../store/key-map';
+import { equalBytes, hasPrefix, KeyMap } from '../store/key-map';
 import { headKey, leaseKey } from '../store/keys';
 import type { Overlay } from '../store/overlay';
 import { HeadRow, readLabels } from './head-row';
@@ -28,7 +28,7 @@ export const isIdOfRun = (id: Uint8Array): boolean => hasPrefix(id, 0, RUN_PREFI
 
 /** The beginning of the keys of an agent's free queues in a namespace. They are ordered by the time since which they are due. */
 export function freeQueuesPrefix(ns: number, agent: string): Uint8Array {
-  const writer = new ByteWriter(64);
+  const writer = new ByteWriter(ID_START + agent.length + 2);
   writer.u8(Table.freeQueues);
   writer.u32(ns);
   writeOrdered(writer, encodeUtf8(agent));
@@ -99,7 +99,8 @@ interface ChangedObject {
 
 /** Keeps the index current. It sees every write of a head or a lease, and acts once for each object after the command. */
 export class RunIndexer {
-  private readonly changed = new Map<string, ChangedObject>();
+  /** By the keys of their heads. */
+  private changed = new KeyMap<ChangedObject>();
 
   constructor(private readonly rows: Overlay) {}
 
@@ -107,20 +108,22 @@ export class RunIndexer {
   note(key: Uint8Array): void {
     const isRun = key[0] === Table.heads && hasPrefix(key, ID_START, RUN_PREFIX);
     if (!isRun && !hasPrefix(key, ID_START, QUEUE_PREFIX)) return;
-    const name = keyString(key.subarray(1));
-    if (this.changed.has(name)) return;
     const ns = new ByteReader(key, 1).u32();
+    const ofHead = key[0] === Table.heads ? key : headKey(ns, key, ID_START, key.length);
+    if (this.changed.get(ofHead)) return;
     const id = key.slice(ID_START);
-    this.changed.set(name, { ns, id, before: this.entryOf(ns, id) });
+    this.changed.set(ofHead, { ns, id, before: this.entryOf(ofHead, ns, id) });
   }
 
   /** Updates the rows of the noted objects. Yields after each one. */
   *update(): Generator<void, void> {
     const { rows, changed } = this;
-    for (const [name, { ns, id, before }] of changed) {
-      changed.delete(name);
+    if (changed.entries.length === 0) return;
+    this.changed = new KeyMap();
+    for (const { key, value } of changed.entries) {
+      const { ns, id, before } = value;
       const stored = before && rows.get(before.key) ? before : undefined;
-      const entry = this.entryOf(ns, id);
+      const entry = this.entryOf(key, ns, id);
       if (!isSameKey(stored?.key, entry?.key)) {
         if (stored) rows.delete(stored.key);
         if (entry) rows.put(entry.key, entry.value);
@@ -133,8 +136,8 @@ export class RunIndexer {
     }
   }
 
-  private entryOf(ns: number, id: Uint8Array): Entry | undefined {
-    const row = this.rows.get(headKey(ns, id, 0, id.length));
+  private entryOf(key: Uint8Array, ns: number, id: Uint8Array): Entry | undefined {
+    const row = this.rows.get(key);
     if (!row) return undefined;
     const head = new HeadRow(row);
     const { type, tags } = readLabels(head.labels);
@@ -161,8 +164,9 @@ export function agentOfQueue(type: string, tags: Tags): string | undefined {
 }
 
 function entryOfQueue(ns: number, id: Uint8Array, head: HeadRow, agent: string): Entry {
-  const writer = new ByteWriter(64 + id.length);
-  writer.raw(freeQueuesPrefix(ns, agent));
+  const prefix = freeQueuesPrefix(ns, agent);
+  const writer = new ByteWriter(prefix.length + TIME_BYTES + 8 + id.length - QUEUE_PREFIX.length);
+  writer.raw(prefix);
   writer.u48(head.notBeforeMs || head.createdMs);
   writer.u64(head.createdSeq);
   writer.copy(id, QUEUE_PREFIX.length, id.length);
@@ -197,9 +201,4 @@ function stateOf(status: RunStatus, { paused, successor }: Tags): RunState {
 
 function isSameKey(left: Uint8Array | undefined, right: Uint8Array | undefined): boolean {
   return left && right ? equalBytes(left, right) : left === right;
-}
-
-function hasPrefix(bytes: Uint8Array, start: number, prefix: Uint8Array): boolean {
-  for (let at = 0; at < prefix.length; at++) if (bytes[start + at] !== prefix[at]) return false;
-  return true;
 }

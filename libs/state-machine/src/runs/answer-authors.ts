@@ -4,7 +4,8 @@ import type { BatchState } from '../batch/batch-state';
 import type { CheckedPut } from '../objects/apply-write';
 import { readVersion } from '../query/matches';
 import { hasRunRules } from '../rows/rules-row';
-import { fieldsAt, itemsOf, jsonOfFields } from './run-fields';
+import { fieldsAt, jsonOfFields } from './json-members';
+import { itemsOf } from './run-fields';
 import { type Answer, isEntry, StoredRun } from './stored-run';
 
 /**

@@ -9,7 +9,7 @@ import { NO_VALUE } from '../store/format';
 import { headKey, keyAfter, prefixRange, tagKey, typeKey } from '../store/keys';
 import type { StateReader } from '../store/state-reader';
 import type { Steps } from '../store/steps';
-import { fieldsAt } from './run-fields';
+import { fieldsAt } from './json-members';
 import { isRunName } from './stored-run';
 import { isQueue } from './threads';
 

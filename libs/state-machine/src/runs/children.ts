@@ -2,7 +2,7 @@
 import { LIMITS, RUN_IDS, RUN_TYPES, type WaitStart } from '#contracts';
 import { childKey, idOfChild, lineageBelow } from './lineage';
 import { storeOutcome } from './results';
-import { jsonOfFields } from './run-fields';
+import { jsonOfFields } from './json-members';
 import { ITEM_BYTES } from './runs-commit';
 import { withSetbacks } from './setbacks';
 import { withOutcome } from './stays';

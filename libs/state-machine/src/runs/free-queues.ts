@@ -15,7 +15,7 @@ import {
   runCountKey,
 } from '../rows/run-index';
 import { ExpiryKind, Table } from '../store/format';
-import { headKey, leaseKey, prefixRange, readExpiryKey, tableRange, tagKey } from '../store/keys';
+import { headKeyOf, leaseKey, prefixRange, readExpiryKey, tableRange, tagKey } from '../store/keys';
 import type { StateReader, WriteSet } from '../store/state-reader';
 import { runsOfQueue } from './threads';
 
@@ -126,7 +126,6 @@ function changedNamespace(key: Uint8Array): number | undefined {
 }
 
 function headOf(reader: StateReader, ns: number, id: string): HeadRow | undefined {
-  const bytes = encodeUtf8(id);
-  const row = reader.get(headKey(ns, bytes, 0, bytes.length));
+  const row = reader.get(headKeyOf(ns, id));
   return row && new HeadRow(row);
 }

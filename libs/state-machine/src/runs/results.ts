@@ -3,7 +3,7 @@ import { encodeUtf8 } from '#codec';
 import { type OnceResult, RUN_TYPES, type Tags, type WaitStart } from '#contracts';
 import { lastRunOf } from './failures';
 import type { RunsCommit } from './runs-commit';
-import { jsonOfFields } from './run-fields';
+import { jsonOfFields } from './json-members';
 import { resultsOf, type Sleep, type StoredRun, untilMs } from './stored-run';
 
 /** A client can replace the object of a closed sleep, and one report can read hundreds of them. */

@@ -1,27 +1,16 @@
 // The members of a run's body. Values of clients stay text, so that they keep their numbers and their order.
-import { decodeUtf8 } from '#codec';
 import { parseExactJson, stringifyExactJson } from '#contracts';
-import { members } from '../json/json-spans';
-
-/** Returns the JSON text of each member of an object. */
-export function fieldsAt(json: Uint8Array, start = 0): Map<string, string> {
-  const fields = new Map<string, string>();
-  for (const { key, value } of members(json, start))
-    fields.set(
-      JSON.parse(decodeUtf8(json, key.start, key.end)) as string,
-      decodeUtf8(json, value.start, value.end),
-    );
-  return fields;
-}
-
-export function jsonOfFields(fields: Iterable<readonly [name: string, json: string]>): string {
-  return `{${Array.from(fields, ([name, json]) => `${JSON.stringify(name)}:${json}`).join(',')}}`;
-}
+import { memberJson, visitMembers } from './json-members';
 
 /** Returns the items of a list that pass a check, with their numbers as written. Any other value is an empty list. */
 export function itemsOf<Item>(json: string, isItem: (item: unknown) => item is Item): readonly Item[] {
   const list = parseExactJson(json);
   return Array.isArray(list) ? list.filter(isItem) : [];
+}
+
+/** Most members are plain strings, which need no parser. */
+function valueOf(json: string): unknown {
+  return json.startsWith('"') && !json.includes('\\') ? json.slice(1, -1) : JSON.parse(json);
 }
 
 /** One member. It is parsed or written as JSON at most once, however many versions of its run share it. */
@@ -38,11 +27,11 @@ class Field {
   }
 
   get value(): unknown {
-    return (this.parsed ??= JSON.parse(this.json) as unknown);
+    return (this.parsed ??= valueOf(this.json));
   }
 
   items<Item>(isItem: (item: unknown) => item is Item): readonly Item[] {
-    return (this.list ??= itemsOf(this.json, isItem)) as readonly Item[];
+    return (this.list ??= this.json === '[]' ? [] : itemsOf(this.json, isItem)) as readonly Item[];
   }
 }
 
@@ -50,10 +39,13 @@ class Field {
 export class RunFields {
   private constructor(private readonly fields: ReadonlyMap<string, Field>) {}
 
-  static of(texts: Iterable<readonly [name: string, json: string]>): RunFields {
+  static readonly EMPTY = new RunFields(new Map());
+
+  /** Reads the value at `start` of a stored text, and also returns the position behind it. Only an object has fields. */
+  static at(text: string, start: number): { readonly fields: RunFields; readonly end: number } {
     const fields = new Map<string, Field>();
-    for (const [name, json] of texts) fields.set(name, new Field(json));
-    return new RunFields(fields);
+    const end = visitMembers(text, start, (name, json) => fields.set(name, new Field(json)));
+    return { fields: new RunFields(fields), end };
   }
 
   get size(): number {
@@ -81,8 +73,9 @@ export class RunFields {
 
   /** `null` removes a time, and `undefined` changes nothing. The items of a list must pass the check of that member. */
   with(changes: object): RunFields {
-    const fields = new Map(this.fields);
-    for (const [name, value] of Object.entries(changes)) {
+    const fields = this.copy();
+    for (const name in changes) {
+      const value = (changes as Record<string, unknown>)[name];
       if (value === null && name.endsWith('_at')) fields.delete(name);
       else if (Array.isArray(value)) fields.set(name, new Field(undefined, value));
       else if (value !== undefined) fields.set(name, new Field(stringifyExactJson(value)));
@@ -91,16 +84,26 @@ export class RunFields {
   }
 
   without(name: string): RunFields {
-    const fields = new Map(this.fields);
+    if (!this.has(name)) return this;
+    const fields = this.copy();
     fields.delete(name);
     return new RunFields(fields);
   }
 
   withJson(name: string, json: string): RunFields {
-    return new RunFields(new Map(this.fields).set(name, new Field(json)));
+    return new RunFields(this.copy().set(name, new Field(json)));
   }
 
   toJson(): string {
-    return jsonOfFields(Array.from(this.fields, ([name, field]) => [name, field.json] as const));
+    const members: string[] = [];
+    this.fields.forEach((field, name) => members.push(memberJson(name, field.json)));
+    return `{${members.join(',')}}`;
+  }
+
+  /** The constructor of `Map` would create a list for each entry. */
+  private copy(): Map<string, Field> {
+    const fields = new Map<string, Field>();
+    this.fields.forEach((field, name) => fields.set(name, field));
+    return fields;
   }
 }

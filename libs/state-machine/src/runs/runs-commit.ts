@@ -1,4 +1,4 @@
-import { decodeUtf8, encodeCommand, encodeUtf8, viewCommand, type WriteView } from '#codec';
+import { decodeUtf8, encodeCommand, viewCommand, type WriteView } from '#codec';
 import type {
   ChangeBatch,
   CommitSeq,
@@ -15,11 +15,11 @@ import { readVersion } from '../query/matches';
 import type { ChangeRow } from '../rows/change-row';
 import { HeadRow, readLabels } from '../rows/head-row';
 import { Table } from '../store/format';
-import { headKey, namespacePrefix, prefixRange } from '../store/keys';
+import { headKeyOf, namespacePrefix, prefixRange } from '../store/keys';
 import type { Steps } from '../store/steps';
 import { applyOperation, commitStreams, noteStreamChange } from '../streams/apply-streams';
 import { isUnexpired, readStreamRow, type StreamRow } from '../streams/stream-row';
-import { fieldsAt } from './run-fields';
+import { fieldsAt } from './json-members';
 
 /** The work of reading, of deleting and of storing an object, however small it is. Fixed, because logs are replayed. */
 const OBJECT_BYTES = 512;
@@ -175,7 +175,9 @@ export class RunsCommit {
     const { state, name: ns, seq, tsMs } = this;
     const index = operation.op === 'create' ? this.createdStreams++ : 0;
     const result = applyOperation({ state, ns, seq, tsMs }, operation, index);
-    noteStreamChange(this.streams, operation, result);
+    // A report without events only advances its producer, which no reader sees.
+    const isEmpty = operation.op === 'append' && operation.data.length === 0 && !operation.isLast;
+    if (!isEmpty || !this.hasBudget) noteStreamChange(this.streams, operation, result);
     return result;
   }
 
@@ -223,7 +225,6 @@ export class RunsCommit {
   }
 
   private headKey(id: string): Uint8Array {
-    const bytes = encodeUtf8(id);
-    return headKey(this.ns, bytes, 0, bytes.length);
+    return headKeyOf(this.ns, id);
   }
 }

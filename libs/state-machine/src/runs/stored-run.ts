@@ -11,12 +11,12 @@ import {
   type Tags,
   UNFINISHED_STATUSES,
 } from '#contracts';
-import { members } from '../json/json-spans';
 import { parseTime, ttlError } from '../objects/object-rules';
-import { fieldsAt, RunFields } from './run-fields';
+import { RunFields } from './run-fields';
 import { LAST_MS, readStay, type Stay } from './stored-stay';
 
 const FORMAT = 1;
+const BODY_MEMBER = ',"body":';
 const LATER_FIELDS = ['later_worker', 'once_key', 'agent', 'metadata', 'timeout_ms', 'parent'];
 const KEY = /^[0-9a-f]{32}$/;
 const CONTROL_OR_SURROGATE = /[\p{Cc}\p{Surrogate}]/u;
@@ -155,8 +155,8 @@ export class StoredRun {
   static create(id: string, fields: Readonly<Record<string, unknown>>, given: NewRun): StoredRun {
     const { inputJson, metadataJson, agent, timeoutMs } = given;
     const counts = { attempts: 0, failures: 0, interrupted: false, restart: false };
-    const all = { id, ...fields, agent, timeout_ms: timeoutMs, status: 'queued', ...counts };
-    const run = new StoredRun(id, RunFields.of([['format', `${FORMAT}`]]), false)
+    const all = { format: FORMAT, id, ...fields, agent, timeout_ms: timeoutMs, status: 'queued', ...counts };
+    const run = new StoredRun(id, RunFields.EMPTY, false)
       .with({ ...all, questions: [], answers: [] } as RunChanges)
       .withJson('input', inputJson);
     return metadataJson === undefined ? run : run.withJson('metadata', metadataJson);
@@ -164,13 +164,12 @@ export class StoredRun {
 
   /** Returns `undefined` unless the object is a run of this format. */
   static parse(json: Uint8Array, { hasStayRules = true } = {}): StoredRun | undefined {
-    const meta: Record<string, unknown> = {};
-    let fields = new Map<string, string>();
-    for (const { key, value } of members(json, 0)) {
-      const name = decodeUtf8(json, key.start + 1, key.end - 1);
-      if (name === 'body') fields = fieldsAt(json, value.start);
-      else meta[name] = JSON.parse(decodeUtf8(json, value.start, value.end));
-    }
+    const text = decodeUtf8(json);
+    // The members before it are strings, in which quotes are escaped.
+    const bodyMember = text.indexOf(BODY_MEMBER);
+    if (bodyMember < 0) return undefined;
+    const { fields, end } = RunFields.at(text, bodyMember + BODY_MEMBER.length);
+    const meta = JSON.parse(text.slice(0, bodyMember) + text.slice(end)) as Record<string, unknown>;
     const {
       id = '',
       type,
@@ -178,12 +177,13 @@ export class StoredRun {
       by = null,
     } = meta as { id?: string; type?: string; tags?: Tags; by?: string };
     const isStopping = Object.hasOwn(tags, 'stopping');
-    const run = new StoredRun(id.slice(RUN_IDS.run.length), RunFields.of(fields), isStopping);
+    const run = new StoredRun(id.slice(RUN_IDS.run.length), fields, isStopping, hasStayRules, meta);
     const key = run.value('key');
     const hasNames = id.startsWith(RUN_IDS.run) && isRunName(run.id) && isRunName(run.thread);
     const hasFormat =
       type === RUN_TYPES.run && run.value('format') === FORMAT && RUN_STATUSES.includes(run.status);
     if (!hasNames || !hasFormat || typeof key !== 'string' || !KEY.test(key)) return undefined;
+    if (fields.get('answers') === '[]') return run;
     // An SDK of 0.2 leaves it to the next write to copy the author.
     const answers = run.answers.map((one) => ('by' in (one as Question) ? one : { ...one, by }));
     return new StoredRun(run.id, run.fields.with({ answers }), isStopping, hasStayRules, meta);

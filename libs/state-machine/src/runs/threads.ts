@@ -10,7 +10,7 @@ import { endFamily, hasFailedParent, withKeptChildren } from './children';
 import { closeEvents, createEvents } from './events';
 import { storeFailure } from './failures';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
-import { fieldsAt } from './run-fields';
+import { fieldsAt } from './json-members';
 import { resumed } from './stays';
 import { isRunName, isUnfinished, resultsOf, StoredRun, timeText } from './stored-run';
 import { after, allows } from './transitions';

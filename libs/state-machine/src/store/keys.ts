@@ -26,6 +26,13 @@ export function headKey(ns: number, source: Uint8Array, start: number, end: numb
   return writer.finish();
 }
 
+export function headKeyOf(ns: number, id: string): Uint8Array {
+  const idBytes = utf8Length(id);
+  const writer = begin(Table.heads, ns, idBytes);
+  writer.text(id, idBytes);
+  return writer.finish();
+}
+
 /** Versions of an object are adjacent, oldest first. */
 export function versionKey(ns: number, id: Uint8Array, seq: number): Uint8Array {
   const writer = begin(Table.versions, ns, id.length + 2 + SEQUENCE_BYTES);

@@ -49,18 +49,21 @@ describe('the row cache', () => {
     expect(base.reads).toBe(before + 1);
   });
 
-  it('caches that a namespace has no field indexes, until it has some', () => {
-    const base = new CountingReader();
-    const cache = new RowCache(base, 10_000);
-    const key = Uint8Array.of(Table.fieldIndexes, 0, 0, 0, 1);
-    expect([cache.get(key), cache.get(key), base.reads]).toEqual([undefined, undefined, 1]);
-    base.rows.set(key.join(), Uint8Array.of(1));
-    cache.wrote({ puts: [[key, Uint8Array.of(1)]], deletes: [] });
-    expect(cache.get(key)).toEqual(Uint8Array.of(1));
-    base.rows.delete(key.join());
-    cache.wrote({ puts: [], deletes: [key] });
-    expect([cache.get(key), cache.get(key), base.reads]).toEqual([undefined, undefined, 2]);
-  });
+  it.each([Table.fieldIndexes, Table.heads, Table.leases])(
+    'caches that a row of table %i is missing',
+    (table) => {
+      const base = new CountingReader();
+      const cache = new RowCache(base, 10_000);
+      const key = Uint8Array.of(table, 0, 0, 0, 1);
+      expect([cache.get(key), cache.get(key), base.reads]).toEqual([undefined, undefined, 1]);
+      base.rows.set(key.join(), Uint8Array.of(1));
+      cache.wrote({ puts: [[key, Uint8Array.of(1)]], deletes: [] });
+      expect(cache.get(key)).toEqual(Uint8Array.of(1));
+      base.rows.delete(key.join());
+      cache.wrote({ puts: [], deletes: [key] });
+      expect([cache.get(key), cache.get(key), base.reads]).toEqual([undefined, undefined, 1]);
+    },
+  );
 
   it('always returns the row that the store has', () => {
     const step = fc.record({

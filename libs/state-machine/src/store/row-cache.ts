@@ -7,8 +7,8 @@ const ABSENT = new Uint8Array(0);
 
 /**
  * Caches rows that point reads request repeatedly: heads, the versions that they refer to, and the few rows that
- * every command and read needs. Also caches that a namespace has no field indexes or rewind. A hit costs a hash lookup instead
- * of a call into the store.
+ * every command and read needs. Also caches that a row is missing: a command looks for a new object or a lease several times.
+ * A hit costs a hash lookup instead of a call into the store.
  *
  * Invariant: a cached row equals the stored one. Every write must be passed to {@link wrote} before the next read.
  *
@@ -35,7 +35,7 @@ export class RowCache implements StateReader {
     if (row === undefined) {
       row = this.older.get(key, hash);
       if (row !== undefined) this.older.forget(key, hash);
-      row ??= this.base.get(key) ?? (isUsuallyAbsent(key) ? ABSENT : undefined);
+      row ??= this.base.get(key) ?? (isOftenAbsent(key) ? ABSENT : undefined);
       if (row !== undefined) this.keep(key, hash, row);
     }
     return row === ABSENT ? undefined : row;
@@ -64,7 +64,11 @@ export class RowCache implements StateReader {
       const hash = hashKey(key);
       if (this.forget(key, hash)) this.keep(key, hash, row[1]);
     }
-    for (const key of deletes) if (isCached(key)) this.forget(key, hashKey(key));
+    for (const key of deletes) {
+      if (!isCached(key)) continue;
+      const hash = hashKey(key);
+      if (this.forget(key, hash) && isOftenAbsent(key)) this.keep(key, hash, ABSENT);
+    }
   }
 
   private forget(key: Uint8Array, hash: number): boolean {
@@ -207,9 +211,10 @@ class Generation {
   }
 }
 
-/** Every write reads these rows, and almost no namespace has them. */
-function isUsuallyAbsent(key: Uint8Array): boolean {
-  return key[0] === Table.fieldIndexes || key[0] === Table.rewinds;
+/** Whether a missing row is cached. A write then also finds its key, and caches the new row. */
+function isOftenAbsent(key: Uint8Array): boolean {
+  const table = key[0];
+  return table !== Table.changes && table !== Table.namespaces;
 }
 
 function isCached(key: Uint8Array): boolean {

@@ -1,6 +1,6 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { RUN_STATUSES, stringifyExactJson } from '#contracts';
-import { jsonOfFields, type StoredRun } from '#state-machine';
+import type { StoredRun } from '#state-machine';
 import type { Access } from '../../auth';
 import { JSON_VALUE } from './runs.dto';
 
@@ -172,5 +172,7 @@ export function runJson(run: StoredRun, { capability }: Pick<Access, 'capability
     created_at: JSON.stringify(meta['created_at'] ?? meta['ts']),
     updated_at: JSON.stringify(meta['ts']),
   };
-  return jsonOfFields(new Map(Object.entries(view)));
+  let members = '';
+  for (const name in view) members += `,"${name}":${view[name as keyof RunView]}`;
+  return `{${members.slice(1)}}`;
 }
