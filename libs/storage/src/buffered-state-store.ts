@@ -20,8 +20,8 @@ const BUSY_MS = 10;
 /** Fewer rows aren't worth waking another thread. */
 const BACKGROUND_ROWS = 64;
 /** Limits of one batch. Each scan visits the buffered rows of its table. */
-const BATCH_ROWS = 1_024;
-const BATCH_BYTES = 262_144;
+const BATCH_ROWS = 4_096;
+const BATCH_BYTES = 524_288;
 const BATCH_MS = 100;
 /** A write with more rows bypasses the buffer. Its bytes don't limit them: deletions and index rows have no values. */
 const LARGE_ROWS = 4_096;

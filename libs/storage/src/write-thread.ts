@@ -65,7 +65,7 @@ export class WriteHung extends Error {
  * The batches of a state pass through one buffer of this size, unless they are larger. A new buffer for each batch would
  * cost page faults, and garbage collections in both threads.
  */
-const SHARED_BYTES = 524_288;
+const SHARED_BYTES = 1_048_576;
 
 /** All states of a process share one thread. It starts with the first batch, so a quiet node has none. */
 let thread: Thread | undefined;
