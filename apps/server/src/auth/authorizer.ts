@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { FastifyReply } from 'fastify';
 import {
   ADMIN_NAMESPACE,
   LIMITS,
@@ -11,12 +10,17 @@ import {
 import type { NamespaceSettings } from '#replication';
 import { type Grant, narrowed, reaches } from '#tokens';
 import type { ServerConfig } from '../config';
-import { writableOf } from '../http/http2';
 import { checkNamespace } from '../http/identifiers';
 import type { ServerMetrics } from '../metrics';
 import { type Access, type Capability, type CapabilityOperation } from './access';
 import type { Authenticator, Credentials } from './authenticator';
 import { RateLimiter } from './rate-limiter';
+
+/** A request whose response is not complete yet. */
+interface OpenRequest {
+  readonly access: Access;
+  readonly bodySource: { readonly isDisconnected: boolean; whenDropped(callback: () => void): void };
+}
 
 const MCP_NAMESPACE = 'mcp';
 
@@ -191,11 +195,11 @@ export class Authorizer {
    * Returns a signal for a response that stays open. It is aborted, with the error as its reason, when the token is
    * revoked or loses a needed permission. Throws that error if this has happened since the request was authorized.
    */
-  whileAuthorized({ request, raw }: FastifyReply, needs: Needs = {}): AbortSignal {
+  whileAuthorized(request: OpenRequest, needs: Needs = {}): AbortSignal {
     const { capability, operation, ns } = request.access;
     const { operations = [operation], namespaces = [operation === 'ADMIN' ? ADMIN_NAMESPACE : ns] } = needs;
     const lost = new AbortController();
-    if (!capability || writableOf(raw).destroyed) return lost.signal;
+    if (!capability || request.bodySource.isDisconnected) return lost.signal;
     const forget = (): void => {
       this.rechecks.delete(recheck);
       this.settingsRechecks.delete(recheck);
@@ -216,7 +220,7 @@ export class Authorizer {
     };
     this.rechecks.add(recheck);
     if (needs.writesRuns) this.settingsRechecks.add(recheck);
-    raw.once('close', forget);
+    request.bodySource.whenDropped(forget);
     recheck();
     lost.signal.throwIfAborted();
     return lost.signal;

@@ -17,6 +17,8 @@ export const SERVER_LIMITS = {
   /** Open channels of a process, and the size of a request on one. Together they limit the memory of partial frames. */
   channels: 1_024,
   frameBytes: 65_536,
+  /** Requests at a time on a channel. */
+  channelRequests: 128,
   /** Requests at a time on a connection of HTTP/2: enough for all watches and requests of a web page. */
   streamsPerConnection: 256,
   /** Buffers of a connection of HTTP/2, in MB. */

@@ -58,7 +58,7 @@ export function createHttpServers(config: ServerConfig, host: HttpServersHost): 
     standing,
     unsent,
     maxChannels: config.files.channels,
-    onFrame: (frame, channel) => channelRequests.receive(frame, channel),
+    onFrame: (frame, exchange, socket) => channelRequests.receive(frame, exchange, socket),
   });
   const serverOf = (whenStarted: Handler, isForApi: boolean): Server => {
     const handler: Handler = (message, response) => {

@@ -24,7 +24,10 @@ export abstract class DecodedRequest implements ApiRequest, ApiReply, BodySource
   responseBytes: number | undefined = undefined;
   status = 200;
   sent = false;
-  readonly isDisconnected = false;
+
+  get isDisconnected(): boolean {
+    return false;
+  }
 
   get announcedBytes(): number {
     return this.bytes.length;

@@ -1,5 +1,4 @@
 import { Inject, Injectable } from '@nestjs/common';
-import type { FastifyReply } from 'fastify';
 import { encodeClaimRequest } from '#codec';
 import {
   type ClaimRequest,
@@ -13,7 +12,7 @@ import { mayMatchRuns, StoredRun } from '#state-machine';
 import { Authorizer, type Needs, permittedWaitMs } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
-import type { HttpRequest } from '../../pipeline';
+import type { ApiReply, ApiRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
 import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
@@ -46,7 +45,7 @@ export class ClaimsService {
     this.waiting = new WaitingRequests(config, 'claims', 'claim with wait_seconds=0');
   }
 
-  async claim(request: HttpRequest<ClaimDto>, reply: FastifyReply): Promise<void> {
+  async claim(request: ApiRequest<ClaimDto>, reply: ApiReply): Promise<void> {
     const { access, body } = request;
     if (body.filter === null) throw invalidField('filter', NULL_CONDITION);
     const filter = liveFilter(access.ns, body.filter ?? {});
@@ -57,8 +56,8 @@ export class ClaimsService {
 
   /** Waits for objects, and leases them. Returns `undefined` if the client has disconnected. */
   async take(
-    request: HttpRequest<ClaimFields>,
-    reply: FastifyReply,
+    request: ApiRequest<ClaimFields>,
+    reply: ApiReply,
     { filter, isFair, runs }: Pick<ClaimRequest, 'filter' | 'isFair' | 'runs'>,
   ): Promise<Done | undefined> {
     const claim = { ns: request.access.ns, filter, ...termsOf(request), isFair, runs };
@@ -71,7 +70,7 @@ export class ClaimsService {
     }
     const needs = runs ? WORKER_NEEDS : { operations: CLAIM_OPERATIONS, writesRuns: mayMatchRuns(filter) };
     return this.forClient(
-      reply,
+      request,
       { needs, waitMs: claim.waitMs },
       {
         take: (signal) => this.request(request, reply, claim, signal),
@@ -82,8 +81,7 @@ export class ClaimsService {
 
   /** Like {@link take}, for the runs of all namespaces that match the request's pattern. */
   takeAcross(
-    request: HttpRequest<ClaimFields>,
-    reply: FastifyReply,
+    request: ApiRequest<ClaimFields>,
     { filter, runs }: Pick<ClaimRequest, 'filter'> & { readonly runs: WorkerSettings },
   ): Promise<PoolClaimed | undefined> {
     const patterns = this.authorizer.namespacesOf(request.access, WORKER_NEEDS.operations);
@@ -98,7 +96,7 @@ export class ClaimsService {
     const allowanceOf = (ns: string): number => this.authorizer.allowanceOf(ns);
     const needs = { ...WORKER_NEEDS, patterns };
     return this.forClient(
-      reply,
+      request,
       { needs, waitMs: claim.waitMs },
       {
         take: (signal) =>
@@ -111,15 +109,17 @@ export class ClaimsService {
 
   /** Ends the wait of a claim, and gives its objects back, if the client disconnects or loses a permission. */
   private async forClient<Claimed>(
-    reply: FastifyReply,
+    request: ApiRequest,
     { needs, waitMs }: { readonly needs: Needs; readonly waitMs: number },
     claim: { take(signal: AbortSignal): Promise<Claimed>; giveBack(claimed: Claimed): Promise<unknown> },
   ): Promise<Claimed | undefined> {
-    const revoked = waitMs > 0 ? this.authorizer.whileAuthorized(reply, needs) : undefined;
-    const leave = waitMs > 0 ? this.waiting.enter(reply.request.access.capability?.owner) : undefined;
+    const revoked = waitMs > 0 ? this.authorizer.whileAuthorized(request, needs) : undefined;
+    const leave = waitMs > 0 ? this.waiting.enter(request.access.capability?.owner) : undefined;
     const ended = new AbortController();
-    reply.raw.on('close', () => ended.abort());
-    revoked?.addEventListener('abort', () => ended.abort());
+    // Without a reason, each claim would create an error with a stack trace.
+    const end = (): void => ended.abort('ended');
+    request.bodySource.whenDropped(end);
+    revoked?.addEventListener('abort', end);
     try {
       const claimed = await claim.take(ended.signal);
       if (!ended.signal.aborted) return claimed;
@@ -133,8 +133,8 @@ export class ClaimsService {
 
   /** Claims objects; the results are empty if there was none. `signal` ends a wait for objects. */
   private async request(
-    request: HttpRequest,
-    reply: FastifyReply,
+    request: ApiRequest,
+    reply: ApiReply,
     claim: ClaimRequest,
     signal: AbortSignal,
   ): Promise<Done> {
@@ -174,7 +174,7 @@ function termsOf({
   access,
   body,
   headers,
-}: HttpRequest<ClaimFields>): Pick<ClaimRequest, 'owner' | 'ttlMs' | 'limit' | 'waitMs'> {
+}: ApiRequest<ClaimFields>): Pick<ClaimRequest, 'owner' | 'ttlMs' | 'limit' | 'waitMs'> {
   refuseConditions(headers, ALL_CONDITIONS, 'does not apply to claims');
   return {
     owner: body.owner,

@@ -90,7 +90,9 @@ export class McpController implements OnModuleDestroy {
   private limitStream(reply: FastifyReply, end: AbortController): void {
     const access = reply.request.access;
     const operations = (['GET', 'WATCH'] as const).filter((one) => access.capability?.operations.has(one));
-    this.authorizer.whileAuthorized(reply, { operations }).addEventListener('abort', () => end.abort());
+    this.authorizer
+      .whileAuthorized(reply.request, { operations })
+      .addEventListener('abort', () => end.abort());
     const { owner, expiresAtMs = Infinity } = ownerOf(access);
     const leave = this.waiting.enter(owner);
     const timer = setTimeout(() => end.abort(), Math.min(expiresAtMs - Date.now(), LONGEST_STREAM_MS));

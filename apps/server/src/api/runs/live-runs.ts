@@ -3,6 +3,7 @@ import type { FastifyReply } from 'fastify';
 import { type CommitSeq, STREAM_START, type StreamAppend } from '#contracts';
 import type { Engine } from '#replication';
 import { Authorizer } from '../../auth';
+import type { ApiRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { reconnectFrame } from '../responses/event-source';
 import { EventStream } from '../responses/event-stream';
@@ -39,11 +40,11 @@ export class LiveRuns {
   ) {}
 
   /** Returns a run when it is waiting or finished, or when the time is over. */
-  async paused(reply: FastifyReply, id: string, waitMs: number): Promise<RunAt> {
+  async paused(request: ApiRequest, id: string, waitMs: number): Promise<RunAt> {
     const isPaused = ({ run }: RunAt): boolean => run.isFinished || run.status === 'waiting';
-    let at = await this.reads.run(reply.request.access, id);
+    let at = await this.reads.run(request.access, id);
     if (waitMs === 0 || isPaused(at)) return at;
-    const { changes, first, next, stop } = await this.follow(reply, at, waitMs);
+    const { changes, first, next, stop } = await this.follow(request, at, waitMs);
     try {
       for (at = first; !isPaused(at) && !changes.isOver;)
         at = await next(
@@ -83,7 +84,7 @@ export class LiveRuns {
     at: RunAt,
     position: EventPosition,
   ): Promise<void> {
-    const following = at.run.isFinished ? undefined : await this.follow(reply, at, EVENTS_MS);
+    const following = at.run.isFinished ? undefined : await this.follow(reply.request, at, EVENTS_MS);
     await new Promise<void>((resolve, reject) => {
       const write = (text: string): void => {
         if (text === '') stream.open();
@@ -137,11 +138,11 @@ export class LiveRuns {
     write('');
   }
 
-  private async follow(reply: FastifyReply, { run, seq }: RunAt, forMs: number): Promise<Following> {
+  private async follow(request: ApiRequest, { run, seq }: RunAt, forMs: number): Promise<Following> {
     const { engine, authorizer, reads } = this;
-    const { access } = reply.request;
+    const { access } = request;
     const changes = new StreamChanges();
-    const stop = await followStream({ engine, authorizer, reply }, run.events, changes, forMs);
+    const stop = await followStream({ engine, authorizer, request }, run.events, changes, forMs);
     const next: Following['next'] = async (last, onAppend) => {
       const hasStream = last.run.count('attempts') > 0 || last.run.fields.has('restart');
       const timer = setTimeout(

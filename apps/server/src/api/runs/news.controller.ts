@@ -101,7 +101,7 @@ export class NewsController {
       namespaces: body.namespaces?.filter((ns) => matchesPattern(ns, patterns)) ?? [],
       waitMs: permittedWaitMs(access, (body.wait_seconds ?? 0) * 1_000),
     };
-    const revoked = this.authorizer.whileAuthorized(reply, { patterns });
+    const revoked = this.authorizer.whileAuthorized(reply.request, { patterns });
     const leave = request.waitMs > 0 ? this.waiting.enter(access.capability?.owner) : undefined;
     const ended = new AbortController();
     reply.raw.on('close', () => ended.abort());

@@ -8,7 +8,7 @@ import { StoredRun } from '#state-machine';
 import { Authorizer } from '../../auth';
 import { invalidField } from '../../http/errors';
 import { pathParameter } from '../../http/identifiers';
-import type { HttpRequest } from '../../pipeline';
+import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { type Parameter, Route } from '../openapi';
 import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
@@ -68,6 +68,7 @@ export class RunsController {
   @Route('POST /v1/:ns/runs', {
     capability: 'PUT',
     metric: 'run_send',
+    isOnChannels: true,
     body: SendRunDto,
     query: NoParameters,
     summary: 'Send a run to a thread',
@@ -75,7 +76,7 @@ export class RunsController {
     headers: IDEMPOTENCY_HEADERS,
     errors: SEND_ERRORS,
   })
-  async send(request: HttpRequest<SendRunDto>, reply: FastifyReply): Promise<void> {
+  async send(request: ApiRequest<SendRunDto>, reply: ApiReply): Promise<void> {
     const { body } = request;
     const key = randomBytes(16).toString('hex');
     const action = {
@@ -89,21 +90,22 @@ export class RunsController {
       retentionSeconds: body.retention_seconds ?? LIMITS.runRetentionSecondsDefault,
       retryOf: body.retry_of ?? undefined,
     } as const;
-    sendRun(reply, await this.commit(reply, action));
+    sendRun(request, reply, await this.commit(request, reply, action));
   }
 
   @Route('GET /v1/:ns/runs/:id', {
     capability: 'GET',
     metric: 'run_get',
+    isOnChannels: true,
     query: RunParameters,
     summary: 'Get a run, or wait until it is waiting or finished',
     path: RUN_PATH,
     response: RunView,
     errors: ['not_found', 'too_many_watchers'],
   })
-  async get(request: HttpRequest<unknown, RunParameters>, reply: FastifyReply): Promise<void> {
+  async get(request: ApiRequest<unknown, RunParameters>, reply: ApiReply): Promise<void> {
     const { run, seq } = await this.live.paused(
-      reply,
+      request,
       runIdOf(request),
       (request.query.wait_seconds ?? 0) * 1_000,
     );
@@ -155,7 +157,7 @@ export class RunsController {
       valueJson,
       limitBytes: access.bodyLimitBytes,
     } as const;
-    sendRun(reply, await this.commit(reply, action));
+    sendRun(request, reply, await this.commit(request, reply, action));
   }
 
   @Route('POST /v1/:ns/runs/:id/stop', {
@@ -171,7 +173,7 @@ export class RunsController {
     errors: ['not_found', 'idempotency_key_reused', 'overloaded', 'not_ready'],
   })
   async stop(request: HttpRequest, reply: FastifyReply): Promise<void> {
-    sendRun(reply, await this.commit(reply, { type: 'stop', id: runIdOf(request) }));
+    sendRun(request, reply, await this.commit(request, reply, { type: 'stop', id: runIdOf(request) }));
   }
 
   @Route('POST /v1/:ns/runs/:id/retry', {
@@ -187,7 +189,7 @@ export class RunsController {
     errors: SEND_ERRORS,
   })
   async retry(request: HttpRequest, reply: FastifyReply): Promise<void> {
-    sendRun(reply, await this.commit(reply, { type: 'retry', id: runIdOf(request) }));
+    sendRun(request, reply, await this.commit(request, reply, { type: 'retry', id: runIdOf(request) }));
   }
 
   @Route('POST /v1/:ns/runs/terminate', {
@@ -204,7 +206,7 @@ export class RunsController {
     const { thread } = request.body;
     refuseConditions(request.headers, ALL_CONDITIONS, 'does not apply to runs');
     await this.stopDelayed(request, reply);
-    const { commitSeq } = await this.commit(reply, { type: 'terminate', thread });
+    const { commitSeq } = await this.commit(request, reply, { type: 'terminate', thread });
     const terminated: TerminatedView = { commit_seq: commitSeq };
     sendJson(reply, commitSeq, JSON.stringify(terminated));
   }
@@ -238,8 +240,7 @@ export class RunsController {
   }
 
   /** Repeats the command while it has reached its limit of work. */
-  private async commit(reply: FastifyReply, action: RunAction): Promise<Done> {
-    const request = reply.request as HttpRequest;
+  private async commit(request: ApiRequest, reply: ApiReply, action: RunAction): Promise<Done> {
     const { access, headers, params, body } = request;
     refuseConditions(headers, ALL_CONDITIONS, 'does not apply to runs');
     const requested = (): Buffer => Buffer.from(stringifyExactJson([action.type, params, body]));
@@ -258,15 +259,15 @@ export class RunsController {
   }
 }
 
-export function runIdOf({ params }: HttpRequest): string {
+export function runIdOf({ params }: ApiRequest): string {
   const id = pathParameter(params, 'id');
   const reason = RUN_NAME(id);
   if (reason !== undefined) throw invalidField('id', reason);
   return id;
 }
 
-function sendRun(reply: FastifyReply, { commitSeq, results: [result] }: Done): void {
+function sendRun({ access }: ApiRequest, reply: ApiReply, { commitSeq, results: [result] }: Done): void {
   const run = result?.kind === 'object' ? StoredRun.parse(result.json) : undefined;
   if (!run) throw new Error('the engine returned no run');
-  sendJson(reply, commitSeq, runJson(run, reply.request.access));
+  sendJson(reply, commitSeq, runJson(run, access));
 }

@@ -19,7 +19,7 @@ import { StoredRun } from '#state-machine';
 import { type Access, bodyTooLarge, type CapabilityOperation } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField, STATUS_TABLE } from '../../http/errors';
-import type { HttpRequest } from '../../pipeline';
+import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
 import { ClaimDto } from '../claims/claim.dto';
 import { ClaimsService } from '../claims/claims.service';
 import { LeaseView } from '../leases/leases.controller';
@@ -185,6 +185,7 @@ export class WorkersController {
     capability: 'LEASE',
     takesPattern: true,
     metric: 'run_claim',
+    isOnChannels: true,
     body: ClaimRunsDto,
     query: NoParameters,
     summary:
@@ -195,7 +196,7 @@ export class WorkersController {
     headers: [...IDEMPOTENCY_HEADERS, LISTENER_HEADER],
     errors: ['idempotency_key_reused', 'too_many_watchers', 'overloaded', 'not_ready', 'storage_full'],
   })
-  async claim(request: HttpRequest<ClaimRunsDto>, reply: FastifyReply): Promise<void> {
+  async claim(request: ApiRequest<ClaimRunsDto>, reply: ApiReply): Promise<void> {
     const { access, body } = request;
     if (typeof body.agent === 'string' && body.agents)
       throw invalidField('agents', 'cannot be combined with agent');
@@ -209,7 +210,7 @@ export class WorkersController {
     };
     const filter = runs.agent === undefined ? READY : readyFor(runs.agent);
     if (access.pattern)
-      return this.sendPoolClaim(reply, await this.claims.takeAcross(request, reply, { filter, runs }));
+      return this.sendPoolClaim(access, reply, await this.claims.takeAcross(request, { filter, runs }));
     requireOperation(access, 'PUT');
     const done = await this.claims.take(request, reply, { filter, isFair: true, runs });
     if (!done) return;
@@ -234,6 +235,7 @@ export class WorkersController {
   @Route('POST /v1/:ns/runs/reports', {
     capability: 'PUT',
     metric: 'run_report',
+    isOnChannels: true,
     extra: { bytes: LIMITS.runReportExtraBytes, depth: LEVELS_AROUND_DATA, hasLoneSurrogates: true },
     body: ReportsDto,
     query: NoParameters,
@@ -243,7 +245,7 @@ export class WorkersController {
     isArray: true,
     errors: ['overloaded', 'not_ready', 'storage_full'],
   })
-  async report(request: HttpRequest<ReportsDto>, reply: FastifyReply): Promise<void> {
+  async report(request: ApiRequest<ReportsDto>, reply: ApiReply): Promise<void> {
     const { access, body, headers } = request;
     requireOperation(access, 'LEASE');
     refuseConditions(headers, ALL_CONDITIONS, 'does not apply to reports; each has its fencing token');
@@ -297,9 +299,12 @@ export class WorkersController {
     sendJson(reply, position, JSON.stringify(views));
   }
 
-  private async sendPoolClaim(reply: FastifyReply, claimed: PoolClaimed | undefined): Promise<void> {
+  private async sendPoolClaim(
+    access: Access,
+    reply: ApiReply,
+    claimed: PoolClaimed | undefined,
+  ): Promise<void> {
     if (!claimed) return;
-    const { access } = reply.request;
     const { claims, warning } = claimed;
     if (warning !== undefined) reply.header('run-warning', warning.replace(/[^ -~]/g, '?'));
     if (claims.length === 0) return void reply.code(204).send();
@@ -351,7 +356,7 @@ export class WorkersController {
   }
 }
 
-function listenerOf({ headers }: HttpRequest): string | undefined {
+function listenerOf({ headers }: ApiRequest): string | undefined {
   const listener = headers['run-listener'];
   const reason = listener === undefined ? undefined : RUN_NAME(listener);
   if (reason !== undefined) throw invalidField(LISTENER_HEADER.name, reason);

@@ -58,7 +58,7 @@ export class SnapshotsService {
   /** Starts streaming a dump and resolves once it has begun. */
   async dump(ns: string | undefined, reply: FastifyReply): Promise<void> {
     if (ns !== undefined) this.authorizer.checkRegionPin(ns, 'ADMIN');
-    const authorized = this.authorizer.whileAuthorized(reply);
+    const authorized = this.authorizer.whileAuthorized(reply.request);
     new DumpResponse(reply, await this.node.dump(ns)).start(authorized);
   }
 }

@@ -1,8 +1,8 @@
-import type { FastifyReply } from 'fastify';
 import type { CommitSeq, StreamAppend } from '#contracts';
 import type { Engine } from '#replication';
 import type { StreamReader } from '#watch';
 import { type Authorizer, permittedWaitMs } from '../../auth';
+import type { ApiRequest } from '../../pipeline';
 
 /** Returns whether it has dealt with an append, so that the stream need not be read for it. */
 export type AppendHandler = (append: StreamAppend) => boolean;
@@ -55,24 +55,23 @@ export async function followStream(
   {
     engine,
     authorizer,
-    reply,
-  }: { readonly engine: Engine; readonly authorizer: Authorizer; readonly reply: FastifyReply },
+    request,
+  }: { readonly engine: Engine; readonly authorizer: Authorizer; readonly request: ApiRequest },
   id: string | undefined,
   changes: StreamChanges,
   forMs: number,
 ): Promise<() => void> {
-  const { access } = reply.request;
+  const { access } = request;
   const end = (): void => changes.end();
-  authorizer.whileAuthorized(reply).addEventListener('abort', end);
+  authorizer.whileAuthorized(request).addEventListener('abort', end);
   const leave = await engine.followStream(
     { ns: access.ns, stream: id, owner: access.capability?.owner },
     changes,
   );
   const timer = setTimeout(end, permittedWaitMs(access, forMs));
-  reply.raw.once('close', end);
+  request.bodySource.whenDropped(end);
   return () => {
     clearTimeout(timer);
-    reply.raw.removeListener('close', end);
     leave();
   };
 }

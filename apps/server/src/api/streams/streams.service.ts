@@ -245,7 +245,12 @@ export class StreamsService {
     reply: FastifyReply,
     forMs: number,
   ): Promise<() => void> {
-    return followStream({ engine: this.engine, authorizer: this.authorizer, reply }, id, changes, forMs);
+    return followStream(
+      { engine: this.engine, authorizer: this.authorizer, request: reply.request },
+      id,
+      changes,
+      forMs,
+    );
   }
 
   private begin(request: ApiRequest, reply: ApiReply): StreamName {

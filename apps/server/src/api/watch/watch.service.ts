@@ -45,7 +45,7 @@ export class WatchService {
       () => handle?.drained(),
       () => handle?.close(),
     );
-    const revoked = this.authorizer.whileAuthorized(reply);
+    const revoked = this.authorizer.whileAuthorized(reply.request);
     try {
       handle = await this.engine.watch(watch, stream);
     } catch (error) {
@@ -76,7 +76,7 @@ export class WatchService {
       authorized.add(watch.ns);
       return combinedRequest(watch, resumed[index], access);
     });
-    const revoked = this.authorizer.whileAuthorized(reply, { namespaces: [...authorized] });
+    const revoked = this.authorizer.whileAuthorized(reply.request, { namespaces: [...authorized] });
     const stream = new CombinedStream(
       new EventStream(reply),
       digest,

@@ -2,9 +2,9 @@ import { StateError } from '#contracts';
 import { SERVER_LIMITS } from '../../config/server-limits';
 import type { Pipeline, ServedRoute } from '../../pipeline';
 import type { StandingHeaders } from '../client-errors';
-import type { Channel } from './channel';
+import type { FrameHandler } from './channel';
 import { FramedRequest } from './framed-request';
-import { decodeRequest, type RequestFrame } from './frames';
+import type { RequestFrame } from './frames';
 
 const PATH = /^\/v1\/([^/?#]+)\/(\w+)(?:\/([^/?#]+))?(?:\?[^#]*)?$/;
 const NO_REQUEST: RequestFrame = { method: '', url: '', headers: {}, body: Buffer.alloc(0) };
@@ -16,20 +16,23 @@ export class ChannelRequests {
     private readonly standing: StandingHeaders,
   ) {}
 
-  receive(frame: Buffer | undefined, channel: Channel): void {
-    const decoded = frame && decodeRequest(frame);
-    const request = new FramedRequest(decoded ?? NO_REQUEST, channel, this.pipeline, this.standing);
+  readonly receive: FrameHandler = (frame, exchange, socket) => {
+    const decoded = typeof frame === 'object' ? frame : NO_REQUEST;
+    const request = new FramedRequest(decoded, exchange, socket, this.pipeline, this.standing);
     try {
-      if (decoded === undefined) throw frame === undefined ? frameTooLarge() : malformedFrame();
+      if (typeof frame === 'string') throw frame === 'too large' ? frameTooLarge() : malformedFrame();
       void this.pipeline.run(request, this.route(request), request);
     } catch (error) {
       this.pipeline.fail(request, request, error);
     }
-  }
+  };
 
   private route(request: FramedRequest): ServedRoute {
     const [, ns = '', resource, id] = PATH.exec(request.url) ?? [];
-    const route = this.pipeline.routes.get(`${request.method} /v1/:ns/${resource}${id ? '/:id' : ''}`);
+    const { routes } = this.pipeline;
+    const name = `${request.method} /v1/:ns/${resource}`;
+    // Behind `runs`, the last segment can also be a fixed word, such as `claim`.
+    const route = id ? (routes.get(`${name}/:id`) ?? routes.get(`${name}/${id}`)) : routes.get(name);
     // Fastify adds HEAD to each route for GET.
     if (!route?.isOnChannels || route.method === 'HEAD')
       throw new StateError('unknown_route', 'A channel does not serve this route. Send an HTTP request.');

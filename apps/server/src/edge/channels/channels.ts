@@ -6,11 +6,11 @@ import { unknownRoute } from '../../http/errors';
 import type { Lifecycle } from '../../process/lifecycle';
 import { endWithProblem, pendingResponseOf, type StandingHeaders } from '../client-errors';
 import type { UnsentResponses } from '../unsent-responses';
-import { Channel } from './channel';
+import { Channel, type FrameHandler } from './channel';
 
 /** The target of the request that opens a channel. The port is the version of the frames. */
 const TARGET = 'agentstate-channel:1';
-const ACCEPTED = 'HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\n';
+const ACCEPTED = `HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\nx-agentstate-channel-requests: ${SERVER_LIMITS.channelRequests}\r\n`;
 /** A channel would hide its requests from the rules and logs of a gateway. */
 const GATEWAY_HEADERS = ['forwarded', 'via', 'x-forwarded-for'] as const;
 
@@ -22,7 +22,7 @@ export interface ChannelsOptions {
   readonly unsent: UnsentResponses;
   /** Their share of the open files. */
   readonly maxChannels: number;
-  readonly onFrame: ConstructorParameters<typeof Channel>[1];
+  readonly onFrame: FrameHandler;
 }
 
 /**
@@ -45,7 +45,7 @@ export class Channels {
     });
   }
 
-  /** Closes each channel after its running request. */
+  /** Closes each channel after its running requests. */
   close(): void {
     clearInterval(this.timer);
     for (const channel of this.open) channel.end();
@@ -87,6 +87,6 @@ export class Channels {
 
   private closeIdle(): void {
     const sinceMs = performance.now() - SERVER_LIMITS.keepAliveTimeoutMs;
-    for (const { usedMs, socket } of this.open) if (usedMs < sinceMs) socket.destroy();
+    for (const { usedMs, isIdle, socket } of this.open) if (usedMs < sinceMs && isIdle) socket.destroy();
   }
 }

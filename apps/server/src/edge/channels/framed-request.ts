@@ -1,7 +1,8 @@
+import type { Socket } from 'node:net';
 import type { Credentials } from '../../auth';
 import { DecodedRequest, type Pipeline } from '../../pipeline';
 import { requestIdOf, type StandingHeaders } from '../client-errors';
-import type { Channel } from './channel';
+import type { Exchange } from './exchange';
 import { encodeResponse, type RequestFrame } from './frames';
 
 const NO_BODY = new Uint8Array(0);
@@ -18,7 +19,8 @@ export class FramedRequest extends DecodedRequest {
 
   constructor(
     frame: RequestFrame,
-    private readonly channel: Channel,
+    private readonly exchange: Exchange,
+    socket: Socket,
     private readonly pipeline: Pipeline,
     standing: StandingHeaders,
   ) {
@@ -28,8 +30,16 @@ export class FramedRequest extends DecodedRequest {
     this.url = frame.url;
     this.headers = frame.headers;
     this.bytes = frame.body;
-    this.raw = { headers: frame.headers, socket: channel.socket };
+    this.raw = { headers: frame.headers, socket };
     this.responseHeaders = { 'x-request-id': this.id, ...standing };
+  }
+
+  override get isDisconnected(): boolean {
+    return this.exchange.isAbandoned;
+  }
+
+  override whenDropped(callback: () => void): void {
+    this.exchange.whenOver(callback);
   }
 
   header(name: string, value: string): this {
@@ -39,7 +49,7 @@ export class FramedRequest extends DecodedRequest {
 
   protected respond(body: Uint8Array = NO_BODY): void {
     this.responseBytes = body.length;
-    this.channel.respond(encodeResponse(this.status, this.responseHeaders, body));
+    this.exchange.respond(encodeResponse(this.status, this.responseHeaders, body, this.exchange.number));
     this.pipeline.report(this, this.status);
   }
 }
