@@ -8,6 +8,14 @@ const OPENING_MS = 5_000;
 const OPEN_CHANNEL = 'CONNECT agentstate-channel:1 HTTP/1.1\r\nhost: agentstate-channel:1\r\n\r\n';
 const INSTANCE = /\r\nx-agentstate-instance: (\S+)\r\n/;
 
+const MAX_REQUESTS = /\r\nx-agentstate-channel-requests: (\d+)\r\n/;
+
+export interface OpenedChannel {
+  readonly socket: NodeSocket;
+  /** The number of requests that it carries at a time. */
+  readonly maxRequests: number;
+}
+
 /** The server at the other end of a connection. */
 interface Peer {
   readonly address: string;
@@ -19,7 +27,7 @@ interface Peer {
  * Returns a connection that has become a channel, or `undefined`. A gateway could forward `CONNECT` past its rules, so
  * the node must first confirm that it sees this socket's own address. A dispatcher offers no socket for both requests.
  */
-export async function openChannel(origin: string, http: Transport): Promise<NodeSocket | undefined> {
+export async function openChannel(origin: string, http: Transport): Promise<OpenedChannel | undefined> {
   const peer = await peerOf(origin, http);
   if (peer === undefined) return undefined;
   const url = new URL(origin);
@@ -31,12 +39,12 @@ export async function openChannel(origin: string, http: Transport): Promise<Node
   const closed = new Promise((resolve) => socket.once('close', resolve));
   const next = (event: string): Promise<unknown> =>
     Promise.race([closed, new Promise((resolve) => socket.once(event, resolve))]);
-  /** Returns the instance that a response names, if it is complete and has this header. */
-  const confirmedBy = async (request: string, header: string): Promise<string | undefined> => {
+  /** Returns a response if it is complete and has this header, and otherwise an empty text. */
+  const confirmedBy = async (request: string, header: string): Promise<string> => {
     socket.write(request);
     const head = String(await next('data'));
     const isConfirmed = head.startsWith('HTTP/1.1 200 ') && head.includes(`\r\n${header}: 1\r\n`);
-    return isConfirmed && head.endsWith('\r\n\r\n') ? INSTANCE.exec(head)?.[1] : undefined;
+    return isConfirmed && head.endsWith('\r\n\r\n') ? head : '';
   };
 
   await next(url.protocol === 'http:' ? 'connect' : 'secureConnect');
@@ -44,10 +52,11 @@ export async function openChannel(origin: string, http: Transport): Promise<Node
   socket.setNoDelay();
   const client = `x-agentstate-client: ${socket.localAddress} ${socket.localPort}`;
   const probe = `HEAD /health HTTP/1.1\r\nhost: ${url.host}\r\n${client}\r\n\r\n`;
-  const instance = await confirmedBy(probe, 'x-agentstate-direct');
-  const isOpen = instance && instance === (await confirmedBy(OPEN_CHANNEL, 'x-agentstate-channel'));
+  const instance = INSTANCE.exec(await confirmedBy(probe, 'x-agentstate-direct'))?.[1];
+  const accepted = instance ? await confirmedBy(OPEN_CHANNEL, 'x-agentstate-channel') : '';
   clearTimeout(timer as never);
-  return isOpen ? socket : void socket.destroy();
+  if (!instance || INSTANCE.exec(accepted)?.[1] !== instance) return void socket.destroy();
+  return { socket, maxRequests: Number(MAX_REQUESTS.exec(accepted)?.[1] ?? 1) };
 }
 
 /**

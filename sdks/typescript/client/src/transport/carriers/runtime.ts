@@ -36,6 +36,9 @@ export interface NodeSocket {
   on(event: 'error' | 'end' | 'close', listener: (error?: unknown) => void): unknown;
   once(event: string, listener: (chunk?: unknown) => void): unknown;
   write(content: Uint8Array | string): unknown;
+  readonly writableCorked: number;
+  cork(): void;
+  uncork(): void;
   setNoDelay(): unknown;
   destroy(): unknown;
   unref(): unknown;
@@ -51,6 +54,7 @@ interface NodeModules {
       from(memory: ArrayBufferLike, offset: number, length: number): NodeBuffer;
     };
   };
+  'node:process': { nextTick(callback: () => void): void };
   'node:diagnostics_channel': {
     hasSubscribers(name: string): boolean;
     subscribe(name: string, listener: (message: never) => void): void;
