@@ -15,6 +15,10 @@ function rootsOfPrimes(count: number, exponent: number): Int32Array {
   return Int32Array.from(primes, (prime) => ((prime ** exponent % 1) * 2 ** 32) | 0);
 }
 
+/** Computed at the first use. */
+let roundConstants: Int32Array | undefined;
+let firstState: Int32Array | undefined;
+
 const rotated = (word: number, bits: number): number => (word >>> bits) | (word << (32 - bits));
 
 /**
@@ -22,8 +26,8 @@ const rotated = (word: number, bits: number): number => (word >>> bits) | (word 
  * missing on pages without HTTPS.
  */
 export class Sha256 implements Digest {
-  private readonly constants = rootsOfPrimes(ROUNDS, 1 / 3);
-  private readonly state = rootsOfPrimes(8, 1 / 2);
+  private readonly constants = (roundConstants ??= rootsOfPrimes(ROUNDS, 1 / 3));
+  private readonly state = (firstState ??= rootsOfPrimes(8, 1 / 2)).slice();
   private readonly words = new Int32Array(ROUNDS);
   private readonly block = new Uint8Array(BLOCK_BYTES);
   private readonly view = new DataView(this.block.buffer);
