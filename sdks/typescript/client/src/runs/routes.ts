@@ -24,6 +24,9 @@ export interface RunJson extends Omit<Run, 'retryOf' | 'waitsFor' | 'createdAt' 
   readonly updated_at: string;
 }
 
+/** A run that was sent, and whose current state has not been read. */
+export type PendingRun = Pick<RunJson, 'id' | 'agent'> & { readonly status: 'queued' };
+
 /** A page of the events and results of earlier attempts. */
 export interface JournalPage {
   readonly events: readonly RunEvent[];
@@ -268,7 +271,7 @@ export class RunRoutes {
   }
 
   /** Returns a run when it is waiting or finished. Continues after an outage. */
-  async paused(known: RunJson, signal: AbortSignal): Promise<RunJson> {
+  async paused(known: PendingRun | RunJson, signal: AbortSignal | undefined): Promise<RunJson> {
     const path = `${pathOf(known.id)}?wait_seconds=${WAIT_SECONDS}`;
     let run = known;
     for (let failures = 0; run.status === 'queued' || run.status === 'running';) {
@@ -388,8 +391,8 @@ export class RunRoutes {
   }
 
   /** Waits before the next attempt. Throws an error that another attempt would get, too. */
-  async pause(error: unknown, failures: number, signal: AbortSignal): Promise<void> {
-    if (error !== undefined && (signal.aborted || !isTransient(error))) throw error as Error;
+  async pause(error: unknown, failures: number, signal: AbortSignal | undefined): Promise<void> {
+    if (error !== undefined && (signal?.aborted || !isTransient(error))) throw error as Error;
     await wait(backoffMs(failures, { ...this.client.retry, maxDelayMs: MAX_RECONNECT_MS }), signal);
   }
 

@@ -4,7 +4,7 @@ import type { ClientParts, Namespace } from '../namespace.js';
 import { Pages } from '../pages.js';
 import type { CallOptions } from '../request-options.js';
 import type { ChildOptions, RunHandler, RunHandlers } from './context.js';
-import { type RunJson, runOf, RunRoutes } from './routes.js';
+import { type PendingRun, type RunJson, runOf, RunRoutes } from './routes.js';
 import {
   checkedDelay,
   checkedName,
@@ -74,6 +74,14 @@ export interface EventsOptions {
 }
 
 const PAGE_RUNS = 1_000;
+const REMEMBERED_RUNS = 1_000;
+
+function waitTimeoutError({ id, agent }: PendingRun | RunJson, seconds: number): WaitTimeoutError {
+  const workers = agent === null ? 'its workers' : `the workers of agent ${JSON.stringify(agent)}`;
+  return new WaitTimeoutError(
+    `run ${JSON.stringify(id)} is not finished after ${seconds} s; check ${workers}`,
+  );
+}
 
 function timeOf(option: string, time: Date | string): string {
   if (typeof time === 'string') return time;
@@ -97,6 +105,8 @@ const byCreation = (a: RunJson, b: RunJson): number =>
 export class Runs<Input = unknown, Output = unknown> {
   private readonly routes: RunRoutes;
   private readonly retentionSeconds: number;
+  /** A wait for one of these runs needs no first request that finds it. */
+  private readonly lastSent = new Map<string, PendingRun>();
 
   /** @internal */
   constructor(
@@ -141,9 +151,10 @@ export class Runs<Input = unknown, Output = unknown> {
       delay_seconds: checkedDelay('delaySeconds', delaySeconds),
       timeout_seconds: checkedSeconds('timeoutSeconds', timeoutSeconds, 0.001),
     };
-    return this.runOf(
-      await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () => single.send(body)),
-    );
+    const run = await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () => single.send(body));
+    if (this.lastSent.size >= REMEMBERED_RUNS) this.lastSent.clear();
+    this.lastSent.set(id, { id, agent: run.agent, status: 'queued' });
+    return this.runOf(run);
   }
 
   /** Returns a run. */
@@ -182,24 +193,20 @@ export class Runs<Input = unknown, Output = unknown> {
 
   /** Returns a run when it is waiting or finished. */
   async wait(id: string, { timeoutSeconds, signal }: WaitOptions = {}): Promise<Run<Input, Output>> {
-    const run = await this.single.get(id);
+    const { single } = this;
+    const sent = this.lastSent.get(id);
+    this.lastSent.delete(id);
+    // Even without time to wait, a finished run is returned.
+    const run = sent && (timeoutSeconds ?? Infinity) >= 1 ? sent : await single.get(id);
+    if (timeoutSeconds === undefined) return this.runOf(await single.paused(run, signal));
     const timeout = new AbortController();
-    const onTimeout = (): void => {
-      const name = JSON.stringify(id);
-      const workers =
-        run.agent === null ? 'its workers' : `the workers of agent ${JSON.stringify(run.agent)}`;
-      timeout.abort(
-        new WaitTimeoutError(`run ${name} is not finished after ${timeoutSeconds} s; check ${workers}`),
-      );
-    };
-    const timer =
-      timeoutSeconds === undefined
-        ? undefined
-        : setTimeout(onTimeout, Math.min(timeoutSeconds * 1_000, MAX_TIMER_MS));
+    const timer = setTimeout(
+      () => timeout.abort(waitTimeoutError(run, timeoutSeconds)),
+      Math.min(timeoutSeconds * 1_000, MAX_TIMER_MS),
+    );
     try {
-      return this.runOf(
-        await this.routes.paused(run, AbortSignal.any(signal ? [signal, timeout.signal] : [timeout.signal])),
-      );
+      const ending = signal ? AbortSignal.any([signal, timeout.signal]) : timeout.signal;
+      return this.runOf(await single.paused(run, ending));
     } finally {
       clearTimeout(timer);
     }
