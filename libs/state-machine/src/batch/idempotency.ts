@@ -234,7 +234,7 @@ export function expireRecords(
 }
 
 export function outcomeOfRecord(reader: StateReader, ns: number, record: RecordRow): CommandOutcome {
-  return withVersions(reader, ns, decodeOutcome(record.outcome));
+  return withVersions(reader, ns, { outcome: decodeOutcome(record.outcome), versions: record.versions });
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Goal: the large result of a patch is stored once, and a retry still gets it. Method: counts its copies in all rows. */
-import { type Command, commitSeq, LIMITS, type Operation } from '#contracts';
+import { type Command, commitSeq, LIMITS, type Operation, RUN_IDS } from '#contracts';
 import { applyNext, MemoryStateStore, sha256 } from '#testkit';
 import { exportRows, nextRemoval, readApplied, readNamespace, Rules, SnapshotErasure, Table } from '..';
 import { tableRange } from '../store/keys';
@@ -98,6 +98,44 @@ describe.each([erase, eraseAsSnapshot])('%p', (eraseObject) => {
     expect([copiesOf('a'), copiesOf('b')]).toEqual([0, 1]);
     const kept = first.kind === 'done' && first.results[1];
     expect(run(CALLS)).toMatchObject({ results: [{ outcome: { code: 'gone' } }, kept] });
+  });
+});
+
+describe('the claim of several runs', () => {
+  const ids = ['a', 'b', 'c'];
+  let claim: Command;
+  beforeEach(() => {
+    const candidates = ids.map((id) => {
+      const fields = {
+        id,
+        thread: id,
+        key: id.repeat(32),
+        inputJson: `"${textOf(id)}"`,
+        retentionSeconds: 600,
+      };
+      run({ kind: 'runs', ns, action: { type: 'send', ifBusy: 'queue', ...fields } });
+      return { id: RUN_IDS.queue + id, commitSeq: commitSeq(readApplied(store).commitSeq) };
+    });
+    const settings = { owner: 'worker', ttlMs: 60_000, maxAttempts: 5, retryDelayMs: 0 };
+    claim = { kind: 'runs', ns, action: { type: 'claim', candidates, ...settings }, idempotency };
+  });
+
+  it('adds only their versions, although its results have another order than its changes', () => {
+    const first = run(claim);
+    expect(ids.map(copiesOf)).toEqual([2, 2, 2]);
+    const stopAll = () => ids.forEach((id) => run({ kind: 'runs', ns, action: { type: 'stop', id } }));
+    for (const change of [() => undefined, stopAll, () => erase('other'), move, compact]) {
+      change();
+      expect(run(claim)).toEqual({ ...first, replayed: true });
+    }
+  });
+
+  it('keeps no input after the erasure of one of them', () => {
+    run(claim);
+    erase(`${RUN_IDS.run}b`);
+    expect(ids.map(copiesOf)).toEqual([2, 0, 2]);
+    expect(run(claim)).toMatchObject({ code: 'gone' });
+    expect([...store.scan(tableRange(Table.recordVersions))]).toEqual([]);
   });
 });
 

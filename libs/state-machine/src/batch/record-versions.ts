@@ -1,10 +1,13 @@
 // An idempotency record refers to the version of a large result instead of containing it. Each such version has a row in
 // `Table.recordVersions`. That row is empty while the history has the version, and takes over its JSON afterwards.
+import { decodeUtf8, encodeUtf8 } from '#codec';
 import type { CommandOutcome, OperationResult } from '#contracts';
+import { idOfObject } from '../history/object-content';
 import { ChangeRow } from '../rows/change-row';
+import { HeadRow } from '../rows/head-row';
 import { NO_VALUE, Table } from '../store/format';
 import { equalBytes } from '../store/key-map';
-import { changeKey, joinKey, namespacePrefix, positionBytes } from '../store/keys';
+import { changeKey, headKey, joinKey, namespacePrefix, positionBytes } from '../store/keys';
 import type { Overlay } from '../store/overlay';
 import type { StateReader } from '../store/state-reader';
 
@@ -18,7 +21,7 @@ export interface RecordVersion extends Position {
   readonly bytes: number;
 }
 
-/** An outcome in which the objects of `versions` are empty. */
+/** An outcome in which the objects of `versions` are empty. Both have the same order. */
 export interface ShortOutcome {
   readonly outcome: CommandOutcome;
   readonly versions: readonly RecordVersion[];
@@ -29,12 +32,13 @@ const LEAST_BYTES = 2_048;
 
 /** Replaces the large objects that a command has stored with references. */
 export function referToVersions(rows: Overlay, ns: number, outcome: CommandOutcome): ShortOutcome {
-  return withoutObjects(outcome, (json, position) => {
-    if (json.length < LEAST_BYTES) return false;
-    const stored = jsonInHistory(rows, ns, position);
-    if (!stored || !equalBytes(stored, json) || rows.get(keyOf(ns, position))) return false;
+  return withoutObjects(outcome, (json, ofResult) => {
+    if (json.length < LEAST_BYTES) return undefined;
+    // The results of runs and claims are not in the order of their changes, but each is the live version of its object.
+    const position = isInHistory(rows, ns, ofResult, json) ? ofResult : livePosition(rows, ns, json);
+    if (!position || rows.get(keyOf(ns, position))) return undefined;
     rows.put(keyOf(ns, position), NO_VALUE);
-    return true;
+    return position;
   });
 }
 
@@ -45,10 +49,13 @@ export function referToRemaining(
   replacement: CommandOutcome,
   versions: readonly RecordVersion[],
 ): ShortOutcome {
-  const nameOf = ({ seq, operation }: Position): string => `${seq}/${operation}`;
-  const unused = new Map(versions.map((version) => [nameOf(version), version]));
-  const short = withoutObjects(replacement, (_, position) => unused.delete(nameOf(position)));
-  releaseVersions(rows, ns, unused.values());
+  const byJson = new Map(versions.map((version) => [decodeUtf8(jsonOf(rows, ns, version)), version]));
+  const unused = new Set(versions);
+  const short = withoutObjects(replacement, (json) => {
+    const version = json.length < LEAST_BYTES ? undefined : byJson.get(decodeUtf8(json));
+    return version && unused.delete(version) ? version : undefined;
+  });
+  releaseVersions(rows, ns, unused);
   return short;
 }
 
@@ -57,12 +64,17 @@ export function releaseVersions(rows: Overlay, ns: number, versions: Iterable<Re
 }
 
 /** Reverses {@link referToVersions}. */
-export function withVersions(reader: StateReader, ns: number, outcome: CommandOutcome): CommandOutcome {
-  return mapObjects(outcome, (json, position) => {
+export function withVersions(
+  reader: StateReader,
+  ns: number,
+  { outcome, versions }: ShortOutcome,
+): CommandOutcome {
+  let next = 0;
+  return mapObjects(outcome, (json) => {
     if (json.length > 0) return json;
-    const stored = jsonInHistory(reader, ns, position) ?? reader.get(keyOf(ns, position));
-    if (!stored?.length) throw new Error(`missing result at commit position ${position.seq}`);
-    return stored;
+    const version = versions[next++];
+    if (!version) throw new Error('an idempotency record lacks the version of a result');
+    return jsonOf(reader, ns, version);
   });
 }
 
@@ -73,14 +85,16 @@ export function keepForRecord(rows: Overlay, ns: number, position: Position): vo
   if (json) rows.put(key, json);
 }
 
+/** `versionOf` returns `undefined` for an object that stays. It receives the commit and the index of the result. */
 function withoutObjects(
   whole: CommandOutcome,
-  isOmitted: (json: Uint8Array, position: Position) => boolean,
+  versionOf: (json: Uint8Array, ofResult: Position) => Position | undefined,
 ): ShortOutcome {
   const versions: RecordVersion[] = [];
-  const outcome = mapObjects(whole, (json, position) => {
-    if (!isOmitted(json, position)) return json;
-    versions.push({ bytes: json.length, ...position });
+  const outcome = mapObjects(whole, (json, ofResult) => {
+    const position = versionOf(json, ofResult);
+    if (!position) return json;
+    versions.push({ seq: position.seq, operation: position.operation, bytes: json.length });
     return NO_VALUE;
   });
   return { outcome, versions };
@@ -102,6 +116,25 @@ function mapObjects(
     return ofCall === result.outcome ? result : { kind: 'call', outcome: ofCall };
   });
   return results.every((result, at) => result === outcome.results[at]) ? outcome : { ...outcome, results };
+}
+
+function livePosition(reader: StateReader, ns: number, json: Uint8Array): Position | undefined {
+  const id = encodeUtf8(idOfObject(json));
+  const row = reader.get(headKey(ns, id, 0, id.length));
+  if (!row) return undefined;
+  const { commitSeq: seq, operation } = new HeadRow(row);
+  return isInHistory(reader, ns, { seq, operation }, json) ? { seq, operation } : undefined;
+}
+
+function isInHistory(reader: StateReader, ns: number, position: Position, json: Uint8Array): boolean {
+  const stored = jsonInHistory(reader, ns, position);
+  return stored !== undefined && equalBytes(stored, json);
+}
+
+function jsonOf(reader: StateReader, ns: number, position: Position): Uint8Array {
+  const stored = jsonInHistory(reader, ns, position) ?? reader.get(keyOf(ns, position));
+  if (!stored?.length) throw new Error(`missing result at commit position ${position.seq}`);
+  return stored;
 }
 
 function jsonInHistory(
