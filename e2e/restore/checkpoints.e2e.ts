@@ -46,6 +46,8 @@ async function storeSecret(url: string, ns: string): Promise<Buffer> {
   const namespace = clientOf(url).namespace(ns);
   await namespace.put({ id: 'secret-small', body: secret });
   await namespace.put({ id: 'secret-large', body: secret + largeText() });
+  const text = secret + largeText();
+  for (const step of [1, 2, 3]) await namespace.put({ id: 'secret-shared', body: { step, text } });
   return Buffer.from(secret);
 }
 

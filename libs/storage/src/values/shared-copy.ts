@@ -19,7 +19,7 @@ export const NO_LINKS: ReadonlySet<string | undefined> = new Set([
 
 /** A copy of a state's tables that shares its value files. It records the values that the copied rows use. */
 export class SharedCopy {
-  /** For each file, the start and the end of each value in turn. That takes far less memory than spans. */
+  /** For each file, the start and the end of each piece in turn. That takes far less memory than spans. */
   private readonly bounds = new Map<number, number[]>();
 
   private constructor(
@@ -43,9 +43,8 @@ export class SharedCopy {
 
   /** Takes each row of the source's tables that is copied. */
   add(key: Uint8Array, stored: Uint8Array): void {
-    const reference = this.source.referenceIn(key, stored);
-    if (reference === undefined) return;
-    this.bounds.get(reference.file)?.push(reference.offset, reference.offset + reference.storedBytes);
+    for (const { file, offset, storedBytes } of this.source.piecesIn(key, stored))
+      this.bounds.get(file)?.push(offset, offset + storedBytes);
   }
 
   /** Removes the unused files, and makes the others durable with their used spans. */

@@ -16,8 +16,8 @@ const WHOLE_FILE: Span = [0, Infinity];
 /**
  * The bytes of its value files that a folder used when its tables were copied.
  *
- * Invariant: a new reference only points into a new file. So the folder and its later checkpoints never need other bytes
- * of these files.
+ * Invariant: a new reference only points into a new file, or to a piece that a row of the folder has. So the folder and its
+ * later checkpoints never need other bytes of these files.
  */
 export class UsedSpans {
   /** The spans of each file stay text until they are needed, because a wipe has those of all folders in memory. */

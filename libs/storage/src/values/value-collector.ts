@@ -5,7 +5,8 @@ import { type DiskSpace, inTurn } from '../deletion-compaction';
 import type { Row } from '../derived-scan';
 import type { RocksStateStore } from '../rocks-state-store';
 import { filesToEmpty, type FileUse, type Pressure, thatFit } from './collection-plan';
-import { LARGE_VALUE_BYTES, MARKER_KEY } from './reference';
+import { DeadBytesCount } from './dead-bytes-count';
+import { LARGE_VALUE_BYTES, MARKER_KEY, storedBytesOf } from './reference';
 import { BATCH_BYTES, type ValueMover } from './value-mover';
 import type { ValueReader } from './value-reader';
 
@@ -42,7 +43,7 @@ export class ValueCollector {
   private isStopped = false;
   private notBeforeMs = 0;
   /** The dead bytes of each file, as of the last count. */
-  private deadBytes: Map<number, number> | undefined;
+  private deadBytes: ReadonlyMap<number, number> | undefined;
   private deletedSinceCount = 0;
   /** The bytes of blob files that the last complete migration has left, such as those of other tables. */
   private unmovableBytes = 0;
@@ -97,18 +98,14 @@ export class ValueCollector {
   private async count(): Promise<void> {
     const { reader, mover } = this.options;
     const deletedBytes = this.deletedSinceCount;
-    const sizes = await mover.exclusively(() => new Map(reader.files.sizes));
-    const deadBytes = new Map(sizes);
+    const count = new DeadBytesCount(await mover.exclusively(() => new Map(reader.files.sizes)));
     for await (const page of this.pages()) {
-      for (const row of page) {
-        const reference = reader.referenceIn(...row);
-        if (reference === undefined) continue;
-        reader.files.check(reference);
-        const { file, offset, storedBytes } = reference;
-        if (offset < (sizes.get(file) ?? 0)) deadBytes.set(file, (deadBytes.get(file) ?? 0) - storedBytes);
+      for (const piece of page.flatMap((row) => reader.piecesIn(...row))) {
+        reader.files.check(piece);
+        count.addLive(piece);
       }
     }
-    this.deadBytes = deadBytes;
+    this.deadBytes = count.deadBytes;
     this.deletedSinceCount -= deletedBytes;
   }
 
@@ -133,11 +130,9 @@ export class ValueCollector {
     const { reader, mover, tables } = this.options;
     const chosen = new Set((await this.withinRoom(this.plan())).map(({ file }) => file));
     if (chosen.size === 0) return false;
-    await mover.exclusively(() => reader.files.seal());
-    await this.moveRows((row) => {
-      const reference = reader.referenceIn(...row);
-      return reference !== undefined && chosen.has(reference.file) ? reference.storedBytes : 0;
-    });
+    await mover.emptying(chosen, () =>
+      this.moveRows((row) => storedBytesOf(reader.piecesIn(...row).filter(({ file }) => chosen.has(file)))),
+    );
     const haveReadsEnded = reader.watchOpenReads();
     await tables.flush();
     for (const file of chosen) this.emptied.set(file, haveReadsEnded);

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { StateCorruption, StateDiskFull } from '#replication';
 import { syncFolder } from '../generation-pointer';
-import type { Reference } from './reference';
+import type { Piece } from './reference';
 import { USED_SPANS_FILE } from './used-spans';
 
 const MIB = 1_048_576;
@@ -35,7 +35,7 @@ export function collectionBytesOf(totalBytes: number): number {
   return Math.min(totalBytes, fullFileBytes(totalBytes));
 }
 
-/** A value as a file has it. */
+/** The content of a piece, as a file has it. */
 export interface StoredValue {
   readonly stored: Uint8Array;
   readonly valueBytes: number;
@@ -72,14 +72,14 @@ export class ValueFiles {
     return existsSync(join(this.folder, USED_SPANS_FILE)) ? [USED_SPANS_FILE, ...names] : names;
   }
 
-  /** Reports corruption if the file of a reference is missing or too short. */
-  check({ file, offset, storedBytes }: Reference): void {
+  /** Reports corruption if the file of a piece is missing or too short. */
+  check({ file, offset, storedBytes }: Piece): void {
     const isLost = offset + storedBytes > (this.sizes.get(file) ?? 0);
     if (isLost && !this.corrupt.has(file)) this.corruption(file, 'is missing or too short');
   }
 
-  /** Returns the stored bytes of a value. Throws `StateCorruption`. */
-  read({ file, offset, storedBytes, checksum }: Reference): Uint8Array {
+  /** Returns the stored bytes of a piece. Throws `StateCorruption`. */
+  read({ file, offset, storedBytes, checksum }: Piece): Uint8Array {
     const stored = new Uint8Array(storedBytes);
     let descriptor: number | undefined;
     try {
@@ -96,11 +96,11 @@ export class ValueFiles {
   }
 
   /** Resolves once the values survive a crash. One call at a time. */
-  async append(values: readonly StoredValue[]): Promise<readonly Reference[]> {
+  async append(values: readonly StoredValue[]): Promise<readonly Piece[]> {
     const file = (this.growing ??= this.create());
     const start = this.sizes.get(file) ?? 0;
     let end = start;
-    const references = values.map(({ stored, valueBytes }) => {
+    const pieces = values.map(({ stored, valueBytes }) => {
       const offset = end;
       end += stored.length;
       return { file, offset, storedBytes: stored.length, valueBytes, checksum: crc32(stored) };
@@ -116,7 +116,7 @@ export class ValueFiles {
       throw error;
     }
     if (end >= fullFileBytes(this.bytes)) this.seal();
-    return references;
+    return pieces;
   }
 
   /** Later appends go to a new file. */

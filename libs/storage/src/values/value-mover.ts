@@ -2,9 +2,19 @@ import type { StateStore } from '#replication';
 import type { Row } from '../derived-scan';
 import { compressInThread } from '../large-write-thread';
 import { mayCompress } from './compression';
-import { encodeReference, LARGE_VALUE_BYTES, MARKER_KEY, type Reference } from './reference';
+import {
+  encodeReference,
+  isPiece,
+  LARGE_VALUE_BYTES,
+  MARKER_KEY,
+  type Piece,
+  pieceName,
+  type Reference,
+  storedBytesOf,
+} from './reference';
 import type { StoredValue } from './value-files';
 import type { ValueReader } from './value-reader';
+import { isPlanned, type Layout, layoutsOf } from './value-splitter';
 
 const MIB = 1_048_576;
 /** Each batch costs a sync. The values of a batch in progress are written twice if RocksDB flushes at that moment. */
@@ -18,14 +28,14 @@ export interface ValueMoverOptions {
   /** While a write in steps is in progress, returns its end. */
   readonly largeWrite: () => Promise<void> | undefined;
   readonly isDiskLow: () => boolean;
-  /** Receives the bytes that were appended for a row that has changed during its move. */
+  /** Receives the stored bytes of a row that has changed during its move. */
   readonly onWasted: (bytes: number) => void;
 }
 
 /**
  * Moves values into the growing value file, from their rows or from other files.
  *
- * Invariant: a reference is written only after its value is synced, and only if its row has not changed. So a move changes
+ * Invariant: a reference is written only after its pieces are synced, and only if its row has not changed. So a move changes
  * nothing that a read returns, and it may fail or be lost at any point.
  */
 export class ValueMover {
@@ -33,6 +43,8 @@ export class ValueMover {
   private backlogBytes = 0;
   private last: Promise<unknown> = Promise.resolve();
   private isStopped = false;
+  /** The files that are being emptied, and the new place of each piece that has left them, by its name. */
+  private emptied: { readonly files: ReadonlySet<number>; readonly copies: Map<string, Piece> } | undefined;
   /** Whether new values are being moved. */
   isBusy = false;
 
@@ -49,13 +61,13 @@ export class ValueMover {
     setImmediate(() => void this.moveBacklog());
   }
 
-  /** Moves the current values of these rows. Once it resolves, none of them refers to an earlier file. */
+  /** Moves the current values of these rows. Once it resolves, none of them refers to a file that is being emptied. */
   move(keys: readonly Uint8Array[]): Promise<void> {
     return this.exclusively(async () => {
       const { reader, tables, largeWrite, onWasted } = this.options;
       const rows = this.movableRows(keys);
       if (rows.length === 0) return;
-      const references = await reader.files.append(await this.storedValues(rows));
+      const references = await this.store(layoutsOf(reader, rows));
       while (largeWrite() !== undefined) await largeWrite();
       this.expectRunning();
       const puts: Row[] = [[MARKER_KEY, reader.marker]];
@@ -64,10 +76,26 @@ export class ValueMover {
         const current = tables.get(key);
         if (current !== undefined && Buffer.compare(current, before) === 0)
           puts.push([key, encodeReference(reader.marker, reference)]);
-        else onWasted(reference.storedBytes);
+        else onWasted(storedBytesOf(reference.parts.filter(isPiece)));
       }
       tables.write({ puts, deletes: [] });
     });
+  }
+
+  /**
+   * Runs a pass that moves the rows with pieces in these files. During the pass, no new reference points into them: the
+   * pass may already be behind its row. Each piece is copied once, however many rows have it.
+   */
+  async emptying(files: ReadonlySet<number>, pass: () => Promise<unknown>): Promise<void> {
+    await this.exclusively(() => {
+      this.options.reader.files.seal();
+      this.emptied = { files, copies: new Map() };
+    });
+    try {
+      await pass();
+    } finally {
+      this.emptied = undefined;
+    }
   }
 
   /** Runs work between two moves. */
@@ -118,23 +146,43 @@ export class ValueMover {
     });
   }
 
-  /** A value from another file keeps its bytes. */
-  private async storedValues(rows: readonly Row[]): Promise<readonly StoredValue[]> {
-    const { reader } = this.options;
-    const values = rows
-      .map(([, value]) => value)
-      .filter((value) => value.length >= LARGE_VALUE_BYTES && mayCompress(value));
-    const results = values.length > 0 ? await compressInThread(values) : [];
-    const compressed = new Map(values.map((value, at) => [value, results[at]]));
-    return rows.map(([key, value]) => {
-      const reference = reader.referenceIn(key, value);
-      if (reference === undefined)
-        return { stored: compressed.get(value) ?? value, valueBytes: value.length };
-      return { stored: reader.files.read(reference), valueBytes: reference.valueBytes };
-    });
+  /** Appends the missing pieces of these layouts. */
+  private async store(layouts: readonly Layout[]): Promise<readonly Reference[]> {
+    const { emptied } = this;
+    const { files } = this.options.reader;
+    const planned = [...new Set(layouts.flatMap(({ parts }) => parts.filter(isPlanned)))];
+    const added = planned.filter(({ existing }) => existing === undefined);
+    const leaving = new Map<string, Piece>();
+    for (const { existing } of planned)
+      if (existing && emptied?.files.has(existing.file) && !emptied.copies.has(pieceName(existing)))
+        leaving.set(pieceName(existing), existing);
+    const values = await compressed(added.map(({ content }) => content as Uint8Array));
+    // A piece from another file keeps its bytes.
+    for (const piece of leaving.values())
+      values.push({ stored: files.read(piece), valueBytes: piece.valueBytes });
+    const appended = values.length > 0 ? await files.append(values) : [];
+    const pieces = new Map(added.map((piece, at) => [piece, appended[at] as Piece]));
+    for (const [at, name] of [...leaving.keys()].entries())
+      emptied?.copies.set(name, appended[added.length + at] as Piece);
+    for (const piece of planned)
+      if (piece.existing) pieces.set(piece, emptied?.copies.get(pieceName(piece.existing)) ?? piece.existing);
+    return layouts.map(({ hint, parts }) => ({
+      hint,
+      parts: parts.map((part) => (isPlanned(part) ? (pieces.get(part) as Piece) : part)),
+    }));
   }
 
   private expectRunning(): void {
     if (this.isStopped) throw new Error(`state in ${this.options.reader.files.folder} is closed`);
   }
+}
+
+async function compressed(contents: readonly Uint8Array[]): Promise<StoredValue[]> {
+  const tried = contents.filter(mayCompress);
+  const results = tried.length > 0 ? await compressInThread(tried) : [];
+  const deflated = new Map(tried.map((content, at) => [content, results[at]]));
+  return contents.map((content) => ({
+    stored: deflated.get(content) ?? content,
+    valueBytes: content.length,
+  }));
 }

@@ -4,12 +4,14 @@ import { MappedScan, type Row } from '../derived-scan';
 import { decompress } from './compression';
 import {
   decodeReference,
+  isPiece,
   isValueKey,
   MARKER_BYTES,
   MARKER_KEY,
   mayHaveValueKeys,
+  type Piece,
   type Reference,
-  REFERENCE_BYTES,
+  storedBytesOf,
   VALUE_RANGES,
 } from './reference';
 import type { ValueFiles } from './value-files';
@@ -66,8 +68,18 @@ export class ValueReader implements StateReader {
 
   /** Takes a row of `tables`. Returns `undefined` if it has its value itself. */
   referenceIn(key: Uint8Array, stored: Uint8Array): Reference | undefined {
-    if (stored.length !== REFERENCE_BYTES || !isValueKey(key)) return undefined;
-    return decodeReference(this.marker, stored);
+    return isValueKey(key) ? decodeReference(this.marker, stored) : undefined;
+  }
+
+  /** Takes a row of `tables`. */
+  piecesIn(key: Uint8Array, stored: Uint8Array): readonly Piece[] {
+    return this.referenceIn(key, stored)?.parts.filter(isPiece) ?? [];
+  }
+
+  /** Returns the bytes that a piece stands for. Throws `StateCorruption`. */
+  contentOf(piece: Piece): Uint8Array {
+    const bytes = this.files.read(piece);
+    return bytes.length < piece.valueBytes ? decompress(bytes, piece.valueBytes) : bytes;
   }
 
   /** Returns a function that tells whether all reads that are open now have ended. */
@@ -91,10 +103,7 @@ export class ValueReader implements StateReader {
   *verify(stepBytes: number): Generator<void, void, void> {
     if (this.tables.get(MARKER_KEY) === undefined) return;
     for (const page of this.pages(stepBytes)) {
-      for (const [key, stored] of page) {
-        const reference = this.referenceIn(key, stored);
-        if (reference !== undefined) this.files.read(reference);
-      }
+      for (const row of page) for (const piece of this.piecesIn(...row)) this.files.read(piece);
       yield;
     }
   }
@@ -104,7 +113,7 @@ export class ValueReader implements StateReader {
     let bytes = 0;
     for (const row of this.tables.scan({ ...range, limit: PAGE_ROWS })) {
       rows.push(row);
-      bytes += this.referenceIn(...row)?.storedBytes ?? row[1].length;
+      bytes += row[1].length + storedBytesOf(this.piecesIn(...row));
       if (bytes >= mostBytes) break;
     }
     return rows;
@@ -113,7 +122,12 @@ export class ValueReader implements StateReader {
   private resolve(key: Uint8Array, stored: Uint8Array): Uint8Array {
     const reference = this.referenceIn(key, stored);
     if (reference === undefined) return stored;
-    const bytes = this.files.read(reference);
-    return bytes.length < reference.valueBytes ? decompress(bytes, reference.valueBytes) : bytes;
+    return concatenated(reference.parts.map((part) => (isPiece(part) ? this.contentOf(part) : part)));
   }
+}
+
+function concatenated(parts: readonly Uint8Array[]): Uint8Array {
+  if (parts.length === 1) return parts[0] as Uint8Array;
+  const { buffer, byteOffset, length } = Buffer.concat(parts);
+  return new Uint8Array(buffer, byteOffset, length);
 }

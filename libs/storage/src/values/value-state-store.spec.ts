@@ -56,7 +56,7 @@ test('a large value is in one file, and is read after a restart and from a stopp
 
 test('text is compressed, and a value as long as a reference stays a value', async () => {
   const text = Buffer.from(numbers(0, 50_000).join(' is followed by '));
-  const short = valueOf(1, 34);
+  const short = valueOf(1, 40);
   store.write({
     puts: [
       [keyOf(0), text],

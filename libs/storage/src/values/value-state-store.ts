@@ -5,7 +5,7 @@ import type { DiskSpace } from '../deletion-compaction';
 import { MappedScan, type Row } from '../derived-scan';
 import { type RocksStateStore, toStateError } from '../rocks-state-store';
 import { linkFiles } from './file-copies';
-import { isValueKey, LARGE_VALUE_BYTES } from './reference';
+import { isValueKey, LARGE_VALUE_BYTES, type Piece, pieceName, storedBytesOf } from './reference';
 import { ALL_ROWS, SharedCopy } from './shared-copy';
 import { ValueCollector } from './value-collector';
 import type { ValueFiles } from './value-files';
@@ -16,7 +16,8 @@ import { ValueReader } from './value-reader';
  * A state whose large values are in value files; see docs/adr/0225-value-files-and-checkpoints.md. The life of such a value:
  *
  * 1. A write stores it in `tables`, like any other row.
- * 2. The {@link ValueMover} appends it to a file, and replaces it in its row by a reference.
+ * 2. The {@link ValueMover} appends it to a file, and replaces it in its row by a reference. A large member that the
+ *    object's previous version has too is not appended again: both references have the same piece.
  * 3. The {@link ValueReader} follows that reference.
  * 4. A write deletes the row. The {@link ValueCollector} frees the space once enough values of the file are deleted.
  */
@@ -123,18 +124,20 @@ export class ValueStateStore extends ValueReader implements StateStore {
     this.largeWrite = undefined;
   }
 
-  /** Leaves out large values that small ones replace: that is rare, and finding them would slow every put down. */
+  /**
+   * Leaves out large values that small ones replace: that is rare, and finding them would slow every put down. Includes
+   * the pieces that remaining versions share, because only a count of all rows can identify those.
+   */
   private bytesDroppedBy({ puts, deletes }: WriteSet): number {
     if (this.files.sizes.size === 0) return 0;
-    let bytes = 0;
-    for (const key of deletes) bytes += this.bytesInFile(key);
-    for (const [key, value] of puts) if (value.length >= LARGE_VALUE_BYTES) bytes += this.bytesInFile(key);
-    return bytes;
-  }
-
-  private bytesInFile(key: Uint8Array): number {
-    const stored = isValueKey(key) ? this.tables.get(key) : undefined;
-    return (stored && this.referenceIn(key, stored)?.storedBytes) ?? 0;
+    const dropped = new Map<string, Piece>();
+    const drop = (key: Uint8Array): void => {
+      const stored = isValueKey(key) ? this.tables.get(key) : undefined;
+      if (stored) for (const piece of this.piecesIn(key, stored)) dropped.set(pieceName(piece), piece);
+    };
+    for (const key of deletes) drop(key);
+    for (const [key, value] of puts) if (value.length >= LARGE_VALUE_BYTES) drop(key);
+    return storedBytesOf([...dropped.values()]);
   }
 
   private wrote({ puts }: WriteSet, droppedBytes: number): void {
