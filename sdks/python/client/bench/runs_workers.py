@@ -30,7 +30,8 @@ async def serve_runs(namespace: str = "bench", concurrency: str = "64") -> None:
         if run.input == "steps":
             return [await run.once(name, step) for name in "abc"]
         if run.input == "ask":
-            return await run.ask("approve")
+            # Copies of a run whose handler stays in memory would be replayed, instead of waiting.
+            return await run.ask("approve", suspend=True)
         if isinstance(run.input, dict):
             return await stream(run, **run.input)
         await run.emit(os.getpid())
