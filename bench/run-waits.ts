@@ -3,6 +3,7 @@ import { Client, type RunContext, type Runs } from '#client';
 import { Scratch } from '../tools/launcher/scratch';
 import { until } from '../tools/launcher/until';
 import { cpuMsOf } from '../tools/launcher/usage';
+import { cell, markdownTable } from './markdown-table';
 import { Latencies, median } from './percentiles';
 import { WARM_UP_CALLS } from './workload';
 
@@ -52,14 +53,14 @@ export async function runWaitsBench(sleeping: number, print: (line: string) => v
   let stopWorker = serve();
   const count = (tags: Record<string, string>): Promise<number> => client.count('waits', { tags });
   const turn = async (): Promise<unknown> => runs.wait((await runs.send('turn', {})).id);
-  const idle = async (): Promise<string> => {
+  const idle = async (): Promise<{ readonly turn: string; readonly cpu: string }> => {
     // The node compacts the data of the earlier runs.
     await delay(IDLE_MS);
     const beforeMs = cpuMsOf(node);
     await delay(IDLE_MS);
     const share = (100 * (cpuMsOf(node) - beforeMs)) / IDLE_MS;
     const turnMs = median(await warmTimesOf(TURNS, turn));
-    return `send to end ${turnMs.toFixed(1)} ms, CPU time of the idle node ${share.toFixed(1)}%`;
+    return { turn: `${cell(turnMs, 1)} ms`, cpu: `${cell(share, 1)}%` };
   };
   try {
     const warmUp = () => ({ untilMs: Date.now() + 1_000, children: 1 });
@@ -69,29 +70,42 @@ export async function runWaitsBench(sleeping: number, print: (line: string) => v
       untilMs: Date.now() + 1_000 + 100 * at,
     }));
     const late = await Promise.all(timers.map(async (id) => (await runs.wait(id)).output ?? NaN));
-    print(`a handler continues after its timer: median ${median(late)} ms, longest ${Math.max(...late)} ms`);
     await runs.wait((await runs.send('parent', { children: CHILDREN })).id);
-    print(`a parent of ${CHILDREN} children starts ${parentStarts} times`);
     // So many handlers don't fit into one worker, so they are suspended at once.
     await stopWorker();
     stopWorker = serve(0);
-    print(`without sleeping runs: ${await idle()}`);
+    const empty = await idle();
     await sendAll(runs, 'sleeping', sleeping, () => ({ untilMs: Date.now() + 86_400_000 }));
     const isAsleep = async (): Promise<boolean> => (
       await delay(1_000),
       (await count({ state: 'ready' })) === 0
     );
     await until('the runs to sleep', isAsleep, DEADLINE_MS);
-    print(`with ${sleeping} sleeping runs: ${await idle()}`);
-    print(await burst(client, sleeping / 10));
+    const full = await idle();
+    print(
+      markdownTable([
+        ['measured', 'result'],
+        [
+          `a handler continues after its timer: median and longest of ${SAMPLES}`,
+          `${cell(median(late))} ms, ${cell(Math.max(...late))} ms`,
+        ],
+        [`starts of a parent whose ${CHILDREN} children finish over 10 s`, cell(parentStarts)],
+        [
+          `\`send\` to the end of a run, without and with ${cell(sleeping)} sleeping runs`,
+          `${empty.turn}, ${full.turn}`,
+        ],
+        ['CPU time of the idle node, without them and 10 s after storing them', `${empty.cpu}, ${full.cpu}`],
+        ...(await burst(client, sleeping / 10)),
+      ]),
+    );
   } finally {
     await stopWorker();
     await scratch.clear();
   }
 }
 
-/** No worker serves these runs, so that the node alone competes with the puts. */
-async function burst(client: Client, due: number): Promise<string> {
+/** Returns rows of the table. No worker serves these runs, so that the node alone competes with the puts. */
+async function burst(client: Client, due: number): Promise<string[][]> {
   const runs = client.runs('burst');
   const put = (): Promise<unknown> => client.put('other', { id: 'a', body: 1 });
   const before = await warmTimesOf(1_000, put);
@@ -103,7 +117,10 @@ async function burst(client: Client, due: number): Promise<string> {
   while ((await client.count('burst', { tags: { paused: 'delay' } })) > 0)
     during.push(...(await timesOf(50, put)));
   const seconds = ((Date.now() - dueMs) / 1_000).toFixed(1);
-  return `${due} runs that are due at once are queued after ${seconds} s; p95 of other puts ${p95(before)} ms before, ${p95(during)} ms during that`;
+  return [
+    [`time to queue ${cell(due)} runs that are due at once`, `${seconds} s`],
+    ["p95 of another caller's puts, before and during that", `${p95(before)} ms, ${p95(during)} ms`],
+  ];
 }
 
 function p95(times: readonly number[]): string {
