@@ -12,9 +12,9 @@ import { failuresBench } from './failures/failures-bench';
 import { FAULTS } from './failures/faults';
 import { forksBench } from './forks';
 import { nodeBench } from './many-objects';
-import { langgraphBench, runsBench } from './python';
+import { langgraphBench } from './python';
 import { queriesBench } from './queries/queries-bench';
-import { runWaitsBench } from './run-waits';
+import { runsBench } from './runs/runs-bench';
 import { scaleBench } from './scale/scale-bench';
 import { sdkBench } from './sdk/sdk-bench';
 import { searchBench } from './search/search-bench';
@@ -122,12 +122,9 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     run: langgraphBench,
   },
   runs: {
-    about:
-      'the first event, throughput and takeover of runs, compared with DBOS on PostgreSQL; timers and children',
-    run: async ({ objects = 100_000, rows = ['dbos', 'waits'], ...settings }) => {
-      if (rows.includes('dbos')) await runsBench({ ...settings, objects });
-      if (rows.includes('waits')) await runWaitsBench(objects, settings.print);
-    },
+    about: 'throughput, latency and stored bytes of runs on one and three nodes, compared with Restate',
+    seconds: 3,
+    run: (settings) => runsBench({ ...settings, objects: settings.objects ?? 100_000 }),
   },
   search: {
     about: 'searches among 100000 memories during writes, compared with pgvector and Redis',
@@ -169,7 +166,7 @@ ${Object.entries(BENCHES)
   .join('\n')}
 
   --rounds N    rounds of each comparison (default 3)
-  --seconds N   seconds of each run (default 5; sdk: 3; scale: 2; failures: 21)
+  --seconds N   seconds of each run (default 5; sdk, runs: 3; scale: 2; failures: 21)
   --objects N   number of objects to store first, in benchmarks that do so
 
 Options of scale:
@@ -181,7 +178,9 @@ Options of failures:
   --rows A,B        only these of ${Object.keys(FAULTS).join(', ')}
 
 Options of runs:
-  --rows A,B        only these of dbos, waits
+  --rows A,B        these of one (node), three (nodes), bytes, python, waits (default one,three,bytes)
+  --seconds N       also scales the warm-up, and the numbers of lone runs, sleeps and stored runs
+  --objects N       number of old runs in python and waits (default 100000)
 
 Options of storage:
   --rows A,B        only these of three (nodes, with 3 GB), one (with 2 GB)

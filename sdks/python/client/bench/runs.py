@@ -1,6 +1,7 @@
-"""Compares runs with the queued workflows of DBOS on PostgreSQL. Started by ``npm run bench -- runs``.
+"""Measures runs on a new node and on one with old runs, and prints JSON. Started by ``npm run bench -- runs``.
 
-Arguments: the URL of a node, and the number of old runs. The workers are processes of runs_workers.py.
+Arguments: the URL of a node, the number of old runs, ``--rounds`` and ``--seconds``.
+The workers are processes of runs_workers.py.
 """
 
 import asyncio
@@ -12,25 +13,19 @@ import time
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from functools import cached_property
 from pathlib import Path
 from random import Random
 from statistics import median
 from typing import Any
 
 from agentstate import AsyncClient
-from dbos import DBOSClient
 from nodes import cluster_of
-from postgres import postgres
 
 WORKERS = str(Path(__file__).with_name("runs_workers.py"))
 SAMPLES = 15
 RUNS = 1_000
 SENDERS = 16
-ROUNDS = 3
-TAKEOVER_SECONDS = 20
-TAKEOVER = f"kill to next worker, s (nan: over {TAKEOVER_SECONDS})"
-WARM_UP_SECONDS = 15
+TAKEOVER_DEADLINE_SECONDS = 60
 IDLE_SECONDS = 5
 STREAMS = 500
 TOKENS_PER_SECOND = 20
@@ -38,9 +33,9 @@ STREAM_SECONDS = 15
 RAMP_SECONDS = 3
 
 
-class Ours:
+class System:
     def __init__(self, url: str) -> None:
-        self.arguments = ["agentstate", url]
+        self.url = url
         self.client = AsyncClient(url)
         self.runs = self.client.runs("bench")
 
@@ -56,32 +51,9 @@ class Ours:
         return await self.client.count("bench", {"tags": {"state": "ready"}}) > 0
 
 
-class Dbos:
-    def __init__(self, url: str, *polling_seconds: str) -> None:
-        self.arguments = ["dbos", url, *polling_seconds]
-
-    @cached_property
-    def client(self) -> DBOSClient:
-        """Connects on first use, because a worker must create the tables first."""
-        return DBOSClient(system_database_url=self.arguments[1], use_listen_notify=True)
-
-    async def send(self, kind: str) -> str:
-        handle = await self.client.enqueue_async({"workflow_name": "handle", "queue_name": "bench"}, kind)
-        return handle.get_workflow_id()
-
-    def outputs(self, id: str) -> AsyncIterator[Any]:
-        return self.client.read_stream_async(id, "output")
-
-    async def is_busy(self) -> bool:
-        return bool(await self.client.list_queued_workflows_async(limit=1, load_input=False))
-
-
-System = Ours | Dbos
-
-
 @asynccontextmanager
 async def worker(system: System, *options: str) -> AsyncIterator[None]:
-    process = await asyncio.create_subprocess_exec(sys.executable, WORKERS, *system.arguments, *options, stdout=-1)
+    process = await asyncio.create_subprocess_exec(sys.executable, WORKERS, system.url, *options, stdout=-1)
     try:
         assert process.stdout and await process.stdout.readline(), "the worker has not started"
         yield
@@ -115,33 +87,30 @@ async def runs_per_second(system: System) -> float:
     return RUNS / (time.perf_counter() - start)
 
 
-async def warm_up(system: System) -> None:
-    """V8 optimizes the code of a node during its first thousands of calls, and databases fill their caches."""
+async def warm_up(system: System, seconds: int) -> None:
+    """V8 optimizes the code of a node during its first thousands of calls."""
 
     async def read() -> None:
         for _ in range(5):
             await anext(system.outputs(await system.send("emit")))
 
-    end = time.perf_counter() + WARM_UP_SECONDS
+    end = time.perf_counter() + seconds
     while time.perf_counter() < end:
         await runs_per_second(system)
         await asyncio.gather(*(read() for _ in range(SENDERS)))
 
 
 async def takeover_seconds(system: System) -> float:
-    """Kills the worker of a run while a second one is idle. Returns NaN if that doesn't continue in time."""
+    """Kills the worker of a run while a second one is idle."""
     async with worker(system):
         outputs = system.outputs(await system.send("hang"))
         os.kill(await anext(outputs), 9)
         start = time.perf_counter()
-        try:
-            await asyncio.wait_for(anext(outputs), TAKEOVER_SECONDS)
-        except asyncio.TimeoutError:
-            return float("nan")
+        await asyncio.wait_for(anext(outputs), TAKEOVER_DEADLINE_SECONDS)
         return time.perf_counter() - start
 
 
-async def idle_requests(system: Ours) -> float:
+async def idle_requests(system: System) -> float:
     async def total() -> int:
         metrics = (await system.client.request("GET", "/metrics")).content.decode()
         return sum(map(int, re.findall(r"(?m)^agentstate_ops_total\{.*\} (\d+)$", metrics)))
@@ -152,7 +121,7 @@ async def idle_requests(system: Ours) -> float:
     return await total() - before
 
 
-async def token_delay_ms(system: Ours) -> float:
+async def token_delay_ms(system: System) -> float:
     """One worker streams all runs, and this process reads them. Returns the 95th percentile."""
     runs, delays, tokens = system.client.runs("streams"), list[float](), TOKENS_PER_SECOND * STREAM_SECONDS
 
@@ -167,11 +136,11 @@ async def token_delay_ms(system: Ours) -> float:
             await asyncio.gather(*(chat(number, count) for number in range(STREAMS)))
     assert len(delays) >= STREAMS * tokens, f"{len(delays)} of {STREAMS * tokens} tokens have arrived"
     if repeated := len(delays) - STREAMS * tokens:
-        print(f"  overloaded: runs have lost their leases, and repeated {repeated} tokens")
+        print(f"overloaded: runs have lost their leases, and repeated {repeated} tokens", file=sys.stderr)
     return sorted(delays)[int(len(delays) * 0.95)] * 1_000
 
 
-async def add_old_runs(system: Ours, count: int) -> None:
+async def add_old_runs(system: System, count: int) -> None:
     """Stores copies of a finished run, and as many of a waiting run with its queue. Each has its own thread."""
     sent = [await system.runs.wait(await system.send(kind)) for kind in ("emit", "ask")]
     await asyncio.sleep(1)
@@ -184,49 +153,31 @@ async def add_old_runs(system: Ours, count: int) -> None:
         await system.client.batch("bench", [put for copy in copies for put in copy])
 
 
-async def row(label: str, measure: Callable[[Any], Awaitable[float]], system: System) -> None:
-    print(f"  {label:44}{await measure(system):10.1f}", flush=True)
+async def medians(measure: Callable[[System], Awaitable[float]], systems: list[System], rounds: int) -> list[float]:
+    """The systems take turns, so that neither their order nor the machine favors one."""
+    figures = [[await measure(system) for system in systems] for _ in range(rounds)]
+    return [median(column) for column in zip(*figures, strict=True)]
 
 
-async def columns(*systems: System) -> None:
-    """Prints medians of rounds. The systems take turns, so that neither their order nor the machine favors one."""
-    for system in systems:
-        await warm_up(system)
-    for label, measure in (
-        ("send to first event, ms", first_event_ms),
-        ("runs per second", runs_per_second),
-    ):
-        rounds = [[await measure(system) for system in systems] for _ in range(ROUNDS)]
-        print(f"  {label:44}" + "".join(f"{median(column):10.1f}" for column in zip(*rounds, strict=True)), flush=True)
-
-
-async def measure_ours(new: Ours, full: Ours, old_runs: int) -> None:
-    print(f"AgentState; in the second column with {old_runs} finished and {old_runs} waiting runs", flush=True)
+async def measure_all(new: System, full: System, old_runs: int, rounds: int, seconds: int) -> dict[str, Any]:
     async with worker(new), worker(full):
-        await row(f"requests of an idle worker in {IDLE_SECONDS} s", idle_requests, new)
+        requests = await idle_requests(new)
         await add_old_runs(full, old_runs)
-        await columns(new, full)
-        await row(f"{STREAMS} runs x {TOKENS_PER_SECOND} tokens/s, delay p95 ms", token_delay_ms, new)
-        await row(TAKEOVER, takeover_seconds, new)
-
-
-async def measure_dbos(name: str, system: Dbos) -> None:
-    print(name, flush=True)
-    async with worker(system):
-        await columns(system)
-        if len(system.arguments) == 2:
-            await row(TAKEOVER, takeover_seconds, system)
+        for system in (new, full):
+            await warm_up(system, 5 * seconds)
+        return {
+            "idle_requests": requests,
+            "first_event_ms": await medians(first_event_ms, [new, full], rounds),
+            "runs_per_second": await medians(runs_per_second, [new, full], rounds),
+            "token_delay_ms": await token_delay_ms(new),
+            "takeover_seconds": await takeover_seconds(new),
+        }
 
 
 def main() -> None:
+    url, *numbers = sys.argv[1:]
     with cluster_of(1) as second:
-        asyncio.run(measure_ours(Ours(sys.argv[1]), Ours(second.nodes[0].url), int(sys.argv[2])))
-    for name, *polling in (("DBOS",), ("DBOS, polling its queue every 10 ms", "0.01")):
-        with postgres(tcp=True) as settings:
-            port = dict(part.split("=") for part in settings.split())["port"]
-            system = Dbos(f"postgresql://postgres@127.0.0.1:{port}/postgres", *polling)
-            asyncio.run(measure_dbos(name, system))
-            system.client.destroy()
+        print(json.dumps(asyncio.run(measure_all(System(url), System(second.nodes[0].url), *map(int, numbers)))))
 
 
 main()

@@ -1,21 +1,15 @@
-"""A worker of runs.py, with one handler for each system.
-
-Arguments: the system and its URL; then a namespace and a concurrency for AgentState, or a polling interval for DBOS.
-"""
+"""A worker of runs.py. Arguments: the URL of a node; optionally a namespace and a concurrency."""
 
 import asyncio
 import os
 import sys
-import threading
 import time
 from typing import Any
 
-system, url, *options = sys.argv[1:]
+from agentstate import AsyncClient, AsyncRunContext
 
 
-async def serve_runs(namespace: str = "bench", concurrency: str = "64") -> None:
-    from agentstate import AsyncClient, AsyncRunContext
-
+async def serve_runs(url: str, namespace: str = "bench", concurrency: str = "64") -> None:
     async def step(key: str) -> str:
         return "done"
 
@@ -43,33 +37,4 @@ async def serve_runs(namespace: str = "bench", concurrency: str = "64") -> None:
     await client.runs(namespace).serve(handle, concurrency=int(concurrency))
 
 
-def serve_dbos() -> None:
-    from dbos import DBOS
-
-    DBOS(config={"name": "bench", "system_database_url": url, "log_level": "ERROR"})
-
-    @DBOS.step()
-    def step() -> str:
-        return "done"
-
-    # A stream write in a step is repeated by a recovery, like the output of a run.
-    @DBOS.step()
-    def emit(kind: str) -> None:
-        DBOS.write_stream("output", os.getpid())
-        if kind == "hang":
-            threading.Event().wait()
-
-    @DBOS.workflow(name="handle")
-    def handle(kind: str) -> Any:
-        return [step() for _ in "abc"] if kind == "steps" else emit(kind)
-
-    DBOS.launch()
-    DBOS.register_queue("bench", **({"polling_interval_sec": float(options[0])} if options else {}))
-    print("ready", flush=True)
-    threading.Event().wait()
-
-
-if system == "dbos":
-    serve_dbos()
-else:
-    asyncio.run(serve_runs(*options))
+asyncio.run(serve_runs(*sys.argv[1:]))
