@@ -70,6 +70,15 @@ it('continues a fork of the past whose timer is over, with the events before its
   expect(await next(fork)).toMatchObject({ events: [{ data: 'before' }], results: [{ kind: 'sleep' }] });
 });
 
+it('keeps only the events up to the last wait, also within an append', async () => {
+  const first = await api.start('a');
+  const end = { type: 'wait', sleeps: ['z'], offset: 2 };
+  const starts = [{ type: 'sleep', name: 'z', seconds: 0 }];
+  await api.report(first, { events: output('a') });
+  await api.report(first, { events: [...output('b'), ...output('later')], starts, end });
+  expect(await next()).toMatchObject({ events: [{ data: 'a' }, { data: 'b' }] });
+});
+
 it('adds up the working time of all attempts, but not the waits', async () => {
   await api.waiting('a', { timeout_seconds: 600 });
   await api.answer('a');

@@ -2,7 +2,7 @@
 import { ByteWriter, decodeUtf8, encodeUtf8 } from '#codec';
 import { isJsonStream, type ProducerPosition, type StreamResult, stringifyExactJson } from '#contracts';
 import { NO_VALUE } from '../store/format';
-import { splitMessages } from '../streams/json-messages';
+import { countMessages, splitMessages } from '../streams/json-messages';
 import { storeStream } from '../streams/stored-streams';
 import { piecesFrom } from '../streams/stream-data';
 import type { StreamRow } from '../streams/stream-row';
@@ -128,8 +128,13 @@ function ownEvents(
     if (isComplete()) break;
     if (++appends > COMPARED_APPENDS || kept.length + bytes.length > COMPARED_BYTES) return undefined;
     commit.countRead(bytes.length);
-    if (events >= lastWaitOffset && !decodeUtf8(bytes).includes('"waiting"')) {
+    // Only a question or the last wait can end the run's own events within an append.
+    const isBeforeWait = events < lastWaitOffset;
+    const count = isBeforeWait ? countMessages(bytes) : 0;
+    const crossesWait = isBeforeWait && events + count > lastWaitOffset;
+    if (!crossesWait && !decodeUtf8(bytes).includes('"waiting"')) {
       kept.raw(bytes);
+      events += count;
       continue;
     }
     for (const message of splitMessages(bytes)) {

@@ -44,6 +44,12 @@ export function* splitMessages(messages: Uint8Array): Generator<Uint8Array> {
   for (let at = 0; at < messages.length;) yield messages.subarray(at, (at = valueEnd(messages, at) + 1));
 }
 
+export function countMessages(messages: Uint8Array): number {
+  let count = 0;
+  for (let at = 0; at < messages.length; at = valueEnd(messages, at) + 1) count++;
+  return count;
+}
+
 /** Returns the length of the first `count` messages; `undefined` if there are fewer. */
 export function lengthOfMessages(messages: Uint8Array, count: number): number | undefined {
   let at = 0;
