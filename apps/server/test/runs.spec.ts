@@ -1,5 +1,5 @@
 import { until } from '../../../tools/launcher/until';
-import { output, RunsApi } from './runs-api';
+import { type Claimed, output, RunsApi } from './runs-api';
 import { KEY, startTestServer, type TestServer } from './test-server';
 
 /** Goal: the routes of runs keep docs/reference/runs.md. Method: a real server over HTTP, without an SDK. */
@@ -214,6 +214,38 @@ it('pages the journal of a long run', async () => {
     [1, 1_000],
     [0, 1],
   ]);
+});
+
+it('packs consecutive output for a worker that prefers it', async () => {
+  const headers = { prefer: 'wait=1, output=packed' };
+  const first = await api.start('a');
+  const restart = { type: 'restart', data: { offset: 1 } };
+  for (const events of [output('a'), output('é\n'), [restart]]) await api.report(first, { events });
+  const direct = '[{"type":"output",\n"data":"b"}, "c"]';
+  const path = `streams/${encodeURIComponent(`runs/events/${first.key}`)}`;
+  await api.raw(path, direct, { 'content-type': 'application/json' });
+  await api.report(first, { events: output('d'), end: { type: 'hand_over' } });
+
+  const [claimed] = (await api.call('POST', 'runs/claim', { owner: 'w', ttl: 600 }, headers)).json<
+    Claimed[]
+  >();
+  expect(claimed?.events).toEqual([
+    { lines: '{"type":"output","data":"a"}\n{"type":"output","data":"é\\n"}' },
+    { ...restart, offset: 3 },
+    { type: 'output', data: 'b', offset: 4 },
+    { type: 'output', data: 'c', offset: 5 },
+    { lines: '{"type":"output","data":"d"}' },
+  ]);
+  const journal = await api.call('GET', 'runs/a/journal', undefined, headers);
+  expect(journal.json<Claimed>().events).toEqual(claimed?.events);
+});
+
+it('packs no output of a successor into the journal of its failed run', async () => {
+  await api.report(await api.start('a'), { events: output('a'), end: { type: 'fail', error: 'declined' } });
+  await api.call('POST', 'runs/a/retry');
+  await api.report((await api.claim())[0] as Claimed, { events: output('b') });
+  const journal = await api.call('GET', 'runs/a/journal', undefined, { prefer: 'output=packed' });
+  expect(journal.json<Claimed>().events).toEqual([{ lines: '{"type":"output","data":"a"}' }]);
 });
 
 it('gives a retry the keys of its run, and hides it from workers of 0.2', async () => {

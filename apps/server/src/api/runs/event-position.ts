@@ -9,6 +9,7 @@ import {
 } from '#contracts';
 import { epochAt, splitMessages, type StoredRun } from '#state-machine';
 import { invalidField } from '../../http/errors';
+import { type PackedOutput, splitPacked } from './packed-output';
 
 /** The offset of an event, and in an id its place in the stream. */
 const POSITION = /^(\d{1,15})(?:\.(\d{1,16})\.(\d{1,15})|(\.end))?$/;
@@ -66,19 +67,18 @@ export class EventPosition {
   ofPage(
     { data, epochs = [], incarnation, next, isAtEnd }: StreamPage,
     { eventsEnd }: StoredRun,
+    mayPack = false,
   ): readonly NumberedEvent[] {
     const created = parseInt(incarnation, 10);
     const replacedFrom = epochs.find(({ epoch }, at) => at > 0 || epoch !== created)?.from ?? Infinity;
-    const events = data.flatMap((messages) =>
-      this.read(
-        messages,
-        (position) => {
-          if (this.offset <= this.after && position > replacedFrom) throw eventsAreGone();
-          return epochAt({ epochs }, position);
-        },
-        eventsEnd,
-      ),
-    );
+    const epochOf = (position: number): number => {
+      if (this.offset <= this.after && position > replacedFrom) throw eventsAreGone();
+      return epochAt({ epochs }, position);
+    };
+    const isSkipping = this.offset < this.after;
+    const parts =
+      mayPack && !isSkipping ? [splitPacked(data, eventsEnd - this.position)] : data.map(splitMessages);
+    const events = parts.flatMap((messages) => this.read(messages, epochOf, eventsEnd));
     if (isAtEnd && this.offset < this.after && (streamPlace(next)?.position ?? 0) >= replacedFrom)
       throw eventsAreGone();
     return events;
@@ -88,7 +88,9 @@ export class EventPosition {
   ofAppend({ data, tail, epoch }: StreamAppend): readonly NumberedEvent[] | undefined {
     const isSameData = epoch === this.epoch || (this.position === 0 && this.after === 0);
     if (isSameData && tail <= this.position) return [];
-    return isSameData && tail - data.length === this.position ? this.read(data, () => epoch) : undefined;
+    return isSameData && tail - data.length === this.position
+      ? this.read(splitMessages(data), () => epoch)
+      : undefined;
   }
 
   /** Returns the last event of a finished run, unless the reader has it. */
@@ -100,21 +102,26 @@ export class EventPosition {
       : [];
   }
 
-  private read(messages: Uint8Array, epochOf: (position: number) => number, end = Infinity): NumberedEvent[] {
+  private read(
+    messages: Iterable<Uint8Array | PackedOutput>,
+    epochOf: (position: number) => number,
+    end = Infinity,
+  ): NumberedEvent[] {
     const events: NumberedEvent[] = [];
-    for (const message of splitMessages(messages)) {
+    for (const message of messages) {
       if (this.position >= end) break;
-      this.offset += 1;
+      this.offset += 'count' in message ? message.count : 1;
       this.position += message.length;
       this.epoch = epochOf(this.position);
-      if (this.offset > this.after) events.push({ id: this.id, json: numbered(message, this.offset) });
+      if (this.offset > this.after) events.push({ id: this.id, json: jsonOf(message, this.offset) });
     }
     return events;
   }
 }
 
 /** A message that a client has appended directly may have line breaks, or be no event. */
-function numbered(message: Uint8Array, offset: number): string {
+function jsonOf(message: Uint8Array | PackedOutput, offset: number): string {
+  if ('lines' in message) return JSON.stringify({ lines: message.lines });
   const json = decodeUtf8(message, 0, message.length - 1).replace(/[\r\n]/g, '');
   const isEvent = /^\{\s*"type"/.test(json);
   return `${isEvent ? json.slice(0, -1) : `{"type":"output","data":${json}`},"offset":${offset}}`;

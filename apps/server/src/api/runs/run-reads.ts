@@ -53,12 +53,12 @@ export class RunReads {
   }
 
   /** Returns a page of the events and results of a run, as the JSON members `events`, `results` and `next`. */
-  async journal(caller: Caller, at: RunAt, cursor = JOURNAL_START): Promise<string> {
+  async journal(caller: Caller, at: RunAt, mayPack: boolean, cursor = JOURNAL_START): Promise<string> {
     let events: readonly string[] = [];
     if (!cursor.startsWith(RESULTS_START)) {
       const position = new EventPosition(cursor.slice(1));
       const page = await this.events(caller, at, position);
-      events = page ? position.ofPage(page, at.run).map(({ json }) => json) : [];
+      events = page ? position.ofPage(page, at.run, mayPack).map(({ json }) => json) : [];
       if (page?.isAtEnd === false && !position.isBehind(at.run))
         return journalJson({ events, next: `e${position.id}` });
     }

@@ -31,6 +31,7 @@ import { provenanceOf } from '../requests/provenance';
 import { leaseJson, rejection, sendDeleted, sendJson, sendJsonOfGroups } from '../responses/responses';
 import { type Done, EngineWrites } from '../writes/engine-writes';
 import { denied } from '../writes/permissions';
+import { PREFER_PACKED_HEADER, prefersPacked } from './packed-output';
 import { LEVELS_AROUND_DATA, readReport, ReportsDto } from './reports.dto';
 import { JOURNAL_START, journalJson, RunReads } from './run-reads';
 import { runJson, RunView } from './run.view';
@@ -193,7 +194,7 @@ export class WorkersController {
     response: ClaimedRunView,
     isArray: true,
     empty: 'No run is queued',
-    headers: [...IDEMPOTENCY_HEADERS, LISTENER_HEADER],
+    headers: [...IDEMPOTENCY_HEADERS, LISTENER_HEADER, PREFER_PACKED_HEADER],
     errors: ['idempotency_key_reused', 'too_many_watchers', 'overloaded', 'not_ready', 'storage_full'],
   })
   async claim(request: ApiRequest<ClaimRunsDto>, reply: ApiReply): Promise<void> {
@@ -215,7 +216,7 @@ export class WorkersController {
     const done = await this.claims.take(request, reply, { filter, isFair: true, runs });
     if (!done) return;
     if (done.results.length === 0) return sendDeleted(reply, done.commitSeq);
-    sendJson(reply, done.commitSeq, await this.claimedList(access, [done]));
+    sendJson(reply, done.commitSeq, await this.claimedList(request, [done]));
   }
 
   @Route('GET /v1/:ns/runs/:id/journal', {
@@ -225,11 +226,17 @@ export class WorkersController {
     summary: 'Read the events and results of a run that did not fit into its claim',
     path: RUN_PATH,
     response: JournalView,
+    headers: [PREFER_PACKED_HEADER],
     errors: ['not_found', 'compacted'],
   })
   async journal(request: HttpRequest<unknown, JournalParameters>, reply: FastifyReply): Promise<void> {
     const at = await this.reads.run(request.access, runIdOf(request));
-    sendJson(reply, at.seq, `{${await this.reads.journal(request.access, at, request.query.cursor)}}`);
+    const { access, headers, query } = request;
+    sendJson(
+      reply,
+      at.seq,
+      `{${await this.reads.journal(access, at, prefersPacked(headers), query.cursor)}}`,
+    );
   }
 
   @Route('POST /v1/:ns/runs/reports', {
@@ -312,13 +319,16 @@ export class WorkersController {
     sendJsonOfGroups(
       reply,
       await this.claimedList(
-        access,
+        reply.request,
         claims.map(({ outcome }) => outcome),
       ),
     );
   }
 
-  private async claimedList({ subject }: Access, claims: readonly Done[]): Promise<string> {
+  private async claimedList(
+    { access, headers }: Pick<HttpRequest, 'access' | 'headers'>,
+    claims: readonly Done[],
+  ): Promise<string> {
     const claimed: string[] = [];
     let characters = 0;
     for (const { commitSeq, results } of claims)
@@ -326,9 +336,10 @@ export class WorkersController {
         const [run, next] = [result.kind === 'object' && StoredRun.parse(result.json), results[at + 1]];
         if (!run || next?.kind !== 'lease') continue;
         const json = await this.claimedJson(
-          { ns: run.namespace, subject },
+          { ns: run.namespace, subject: access.subject },
           { run, seq: commitSeq, lease: next.lease },
           characters < LIMITS.pageBytes,
+          prefersPacked(headers),
         );
         characters += json.length;
         claimed.push(json);
@@ -340,13 +351,14 @@ export class WorkersController {
     caller: Caller,
     { run, seq, lease }: { readonly run: StoredRun; readonly seq: CommitSeq; readonly lease: Lease },
     hasRoom: boolean,
+    mayPack: boolean,
   ): Promise<string> {
     const restart = run.value('restart') === true;
     const later = (): string => journalJson({ next: JOURNAL_START });
     let journal = journalJson({});
     // The run has started, so its worker must get it even if this read fails.
     if (restart || run.hasAsked || ['paused', 'last_wait', 'continues'].some((name) => run.fields.has(name)))
-      journal = hasRoom ? await this.reads.journal(caller, { run, seq }).catch(later) : later();
+      journal = hasRoom ? await this.reads.journal(caller, { run, seq }, mayPack).catch(later) : later();
     const keys = `"key":"${run.key}","once_key":${JSON.stringify(run.onceKey)},"first_id":${JSON.stringify(run.firstId)}`;
     const past = `"unanswered":${stringifyExactJson(run.unanswered)},"last_wait":${run.fields.get('last_wait') ?? 'null'}`;
     const trace = JSON.stringify(run.text('trace'));
