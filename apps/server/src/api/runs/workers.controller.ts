@@ -211,7 +211,7 @@ export class WorkersController {
     };
     const filter = runs.agent === undefined ? READY : readyFor(runs.agent);
     if (access.pattern)
-      return this.sendPoolClaim(access, reply, await this.claims.takeAcross(request, { filter, runs }));
+      return this.sendPoolClaim(request, reply, await this.claims.takeAcross(request, { filter, runs }));
     requireOperation(access, 'PUT');
     const done = await this.claims.take(request, reply, { filter, isFair: true, runs });
     if (!done) return;
@@ -307,7 +307,7 @@ export class WorkersController {
   }
 
   private async sendPoolClaim(
-    access: Access,
+    request: ApiRequest,
     reply: ApiReply,
     claimed: PoolClaimed | undefined,
   ): Promise<void> {
@@ -315,20 +315,17 @@ export class WorkersController {
     const { claims, warning } = claimed;
     if (warning !== undefined) reply.header('run-warning', warning.replace(/[^ -~]/g, '?'));
     if (claims.length === 0) return void reply.code(204).send();
-    for (const { ns } of claims) access.otherNamespaces.push({ ns, operation: 'LEASE' });
+    for (const { ns } of claims) request.access.otherNamespaces.push({ ns, operation: 'LEASE' });
     sendJsonOfGroups(
       reply,
       await this.claimedList(
-        reply.request,
+        request,
         claims.map(({ outcome }) => outcome),
       ),
     );
   }
 
-  private async claimedList(
-    { access, headers }: Pick<HttpRequest, 'access' | 'headers'>,
-    claims: readonly Done[],
-  ): Promise<string> {
+  private async claimedList({ access, headers }: ApiRequest, claims: readonly Done[]): Promise<string> {
     const claimed: string[] = [];
     let characters = 0;
     for (const { commitSeq, results } of claims)

@@ -77,7 +77,7 @@ export class Attempt {
     const { claimed, driver, journal, output } = this.parts;
     const { routes } = this.worker.outbox;
     for (let page: JournalPage = claimed; ; page = await routes.journal(claimed.run.id, page.next)) {
-      for (const event of page.events) output.events.push(event);
+      output.log.load(page.events);
       for (const result of page.results) journal.load(result);
       if (page.next === null || driver.reason) break;
     }
@@ -126,7 +126,7 @@ export class Attempt {
         return journal.isReplaying;
       },
       get output(): readonly OutputEvent[] {
-        return validOutput(output.events);
+        return validOutput(output.log.all);
       },
       emit: (data, options) =>
         this.watched(

@@ -1,42 +1,33 @@
 // The events of a run. The output before its last wait stays valid, so a replay must not append that again.
 import { parseJson, stringifyJson } from '../json.js';
+import { EventLog } from './event-log.js';
 import { placeOf } from './journal.js';
 import { MissingOutput, offsetAfterMoves } from './missing-output.js';
 import { isRefusedContent, type Message, type Reports } from './outbox.js';
+import { OutputSet } from './output-set.js';
 import type { ClaimedRun, OffsetRange, StoredNote, StoredQuestion } from './routes.js';
 import { type OutputEvent, type RunEvent, type RunQuestion, validOutput } from './run.js';
 import type { Effect } from './scopes.js';
 
-/** Equal values have the same text, whatever the order of their members and the notation of their numbers. */
-export function canonicalJson(value: unknown): string {
-  const sorted = (one: unknown): unknown => {
-    if (typeof one !== 'object' || one === null) return one;
-    if (Array.isArray(one)) return one.map(sorted);
-    const members = Object.entries(one).sort(([a], [b]) => (a < b ? -1 : 1));
-    return Object.fromEntries(members.map(([name, member]) => [name, sorted(member)]));
-  };
-  return stringifyJson(sorted(parseJson(stringifyJson(value))));
-}
-
 export function rangesOf({ output }: Effect): readonly OffsetRange[] {
   const ranges: [number, number][] = [];
-  for (const { offset } of output) {
-    const last = ranges.at(-1);
-    if (last?.[1] === offset - 1) last[1] = offset;
-    else ranges.push([offset, offset]);
+  for (const part of output) {
+    const [first, last] = 'offset' in part ? [part.offset, part.offset] : part;
+    const previous = ranges.at(-1);
+    if (previous?.[1] === first - 1) previous[1] = last;
+    else ranges.push([first, last]);
   }
   return ranges;
 }
 
 export class Output {
-  /** The events of all attempts, including those that are not committed yet. */
-  readonly events: RunEvent[] = [];
+  readonly log: EventLog;
   readonly missing = new MissingOutput();
   private stepOf: (() => string | undefined) | undefined;
-  /** The output of earlier attempts that stays valid. */
-  private kept: ReadonlySet<RunEvent> = new Set();
-  /** The part of it that the handler has not repeated yet. By content, because parallel branches can change the order. */
-  private readonly unrepeated = new Map<string, OutputEvent[]>();
+  /** Has a 1 at the offset of each output of earlier attempts that stays valid. */
+  private kept: Uint8Array = new Uint8Array();
+  /** The part of it that the handler has not repeated yet. */
+  private unrepeated: OutputSet;
   /**
    * Other output, until the handler reaches its last wait. If it has not repeated everything by then, this output stands
    * for the missing part, as the tokens of a model do. Otherwise, it is new.
@@ -48,34 +39,33 @@ export class Output {
   /** Set until the `restart` is appended. Not before the handler acts, because it may call `resume`. */
   private restartOffset: number | undefined;
 
-  constructor(private readonly reports: Reports) {}
+  constructor(private readonly reports: Reports) {
+    this.log = new EventLog((json) => reports.parse(json));
+    this.unrepeated = new OutputSet(this.log);
+  }
 
   get isHolding(): boolean {
     return this.held !== undefined;
   }
 
-  /** Call it when `events` has those of the earlier attempts. */
+  /** Call it when `log` has the events of the earlier attempts. */
   begin({ run, unanswered, restart, last_wait: lastWait }: ClaimedRun, notes: readonly StoredNote[]): void {
-    const { events, lastPlaces } = this;
+    const { log, lastPlaces } = this;
     const questions: readonly StoredQuestion[] = [...run.answers, ...unanswered, ...run.questions];
     const early = new Set(questions.flatMap((question) => (question.early ? question.id : [])));
-    const marks = events.filter((event) => event.type === 'waiting' && !early.has(event.data.id));
-    const offset = Math.min(Math.max(marks.at(-1)?.offset ?? 0, lastWait?.offset ?? 0), events.length);
+    const asked = new Map(
+      log.marks.flatMap((mark) => (mark.type === 'waiting' ? [[mark.offset, mark.data.id]] : [])),
+    );
+    const lastAsked = [...asked].filter(([, id]) => !early.has(id)).at(-1)?.[0];
+    const offset = Math.min(Math.max(lastAsked ?? 0, lastWait?.offset ?? 0), log.count);
     if (lastWait?.place && lastWait.offset >= offset) lastPlaces.add(lastWait.place);
-    for (let at = offset - 1, event = events[at]; event?.type === 'waiting'; event = events[--at])
-      lastPlaces.add(placeOf('question', event.data.id));
-    const keptOffset = offsetAfterMoves(events, offset);
+    for (let at = offset; asked.has(at); at--) lastPlaces.add(placeOf('question', asked.get(at) as string));
+    const keptOffset = offsetAfterMoves(log, offset);
     if (restart) this.restartOffset = keptOffset;
     this.parallelOffset = notes.find((note) => note.type === 'output')?.offset ?? Infinity;
-    const kept = validOutput(events).filter((event) => event.offset <= keptOffset);
-    this.kept = new Set(kept);
-    for (const event of kept.reverse()) {
-      const json = canonicalJson(event.data);
-      const same = this.unrepeated.get(json) ?? [];
-      this.unrepeated.set(json, same);
-      same.push(event);
-    }
-    if (kept.length > 0) this.held = [];
+    this.kept = log.validFlags(log.count).slice(0, keptOffset + 1);
+    this.unrepeated = new OutputSet(log, this.kept.slice());
+    if (!this.unrepeated.isEmpty) this.held = [];
   }
 
   restart(): void {
@@ -87,21 +77,15 @@ export class Output {
   /** The handler emits while a call is open. Returns a note for later attempts, the first time. */
   beginParallel(): StoredNote | undefined {
     if (this.parallelOffset < Infinity) return undefined;
-    this.parallelOffset = this.events.length;
+    this.parallelOffset = this.log.count;
     return { type: 'output', offset: this.parallelOffset };
   }
 
   /** Whether an earlier attempt has emitted this value. That event then counts as emitted. */
   isRepeated(data: unknown, effects: readonly Effect[]): boolean {
-    if (this.unrepeated.size === 0) return false;
-    const json = canonicalJson(data);
-    const same = this.unrepeated.get(json);
-    const event = same?.pop();
-    if (!event) return false;
-    for (const { output } of effects) output.push(event);
-    if (same?.length === 0) this.unrepeated.delete(json);
-    if (this.unrepeated.size === 0) this.stopHolding();
-    return true;
+    const offset = this.unrepeated.take(data);
+    if (offset !== undefined) this.countAsEmitted([offset, offset], effects);
+    return offset !== undefined;
   }
 
   /** Returns the commit of the event; `undefined` if it is held back or repeated. */
@@ -119,25 +103,21 @@ export class Output {
     const wasMissing = this.takeMissing(message.data);
     if (wasMissing && !this.missing.isExpected) return undefined;
     const stored = this.append(message, effects, isAwaited);
-    if (wasMissing) this.missing.repetitions.add(this.events.at(-1) as RunEvent);
+    if (wasMissing) this.missing.repetitions.add(this.log.at(this.log.count));
     return stored;
   }
 
   /** The server appends this event itself. */
   addQuestion({ id, data }: RunQuestion): void {
-    this.events.push({ type: 'waiting', data: { id, data }, offset: this.events.length + 1 });
+    this.log.add({ type: 'waiting', data: { id, data } });
   }
 
   /** Stands in for a function of `once` that is not called again. */
   repeat(ranges: readonly OffsetRange[], effects: readonly Effect[]): void {
-    for (const event of ranges.flatMap(([first, last]) => this.events.slice(first - 1, last))) {
-      if (event.type !== 'output' || this.isRepeated(event.data, effects)) continue;
-      if (this.kept.has(event)) {
-        this.takeMissing(event.data);
-        for (const { output } of effects) output.push(event);
-      } else {
-        void this.emit({ data: event.data, step: this.stepOf?.() ?? event.step }, effects, false);
-      }
+    for (const range of ranges) {
+      const taken = this.unrepeated.takeRange(range);
+      if (taken) this.countAsEmitted(taken, effects);
+      else for (const event of this.log.slice(range)) this.repeatEvent(event, effects);
     }
   }
 
@@ -157,12 +137,7 @@ export class Output {
   passLastWait(place: string): void {
     if (this.held) return;
     if (this.lastPlaces.has(place)) this.missing.excludeCaller();
-    for (const [json, events] of this.unrepeated) {
-      const parallel = events.filter(({ offset }) => offset > this.parallelOffset);
-      this.missing.add(json, events.length - parallel.length);
-      if (parallel.length > 0) this.unrepeated.set(json, parallel);
-      else this.unrepeated.delete(json);
-    }
+    this.missing.expect(this.unrepeated.split(this.parallelOffset));
   }
 
   /** A new effect has ended, so the handler is on a new path, and the held output is new. */
@@ -178,47 +153,60 @@ export class Output {
   async resume(kept: readonly OutputEvent[], stepOf: Output['stepOf']): Promise<void> {
     this.stepOf = stepOf ?? this.stepOf;
     this.held = undefined;
-    this.unrepeated.clear();
+    this.unrepeated = new OutputSet(this.log);
     this.missing.dismiss();
-    const offsets = new Set(kept.map(({ offset }) => offset));
-    this.kept = new Set(this.events.filter(({ offset }) => offsets.has(offset)));
+    this.kept = new Uint8Array(this.log.count + 1);
+    for (const { offset } of kept) this.kept[offset] = 1;
     if (this.keepOnly(kept)) await this.reports.flush();
+  }
+
+  private repeatEvent(event: RunEvent, effects: readonly Effect[]): void {
+    if (event.type !== 'output' || this.isRepeated(event.data, effects)) return;
+    if (this.kept[event.offset] === 1) {
+      this.takeMissing(event.data);
+      for (const { output } of effects) output.push(event);
+    } else {
+      void this.emit({ data: event.data, step: this.stepOf?.() ?? event.step }, effects, false);
+    }
+  }
+
+  private countAsEmitted(range: OffsetRange, effects: readonly Effect[]): void {
+    for (const { output } of effects) output.push(range);
+    if (this.unrepeated.isEmpty) this.stopHolding();
   }
 
   /** Returns whether the value was missing. The last one proves that the others were repetitions, too. */
   private takeMissing(data: unknown): boolean {
     const { missing } = this;
-    const wasMissing = missing.isExpected && missing.take(canonicalJson(data));
+    const wasMissing = missing.take(data);
     const isComplete = missing.repetitions.size > 0 && !missing.isExpected;
     if (wasMissing && isComplete)
-      this.keepOnly(validOutput(this.events).filter((event) => !missing.repetitions.has(event)));
+      this.keepOnly(validOutput(this.log.all).filter((event) => !missing.repetitions.has(event)));
     return wasMissing;
   }
 
   /** Voids all other output. Returns whether it has appended events. */
   private keepOnly(kept: readonly OutputEvent[]): boolean {
     const offsets = new Set(kept.map(({ offset }) => offset));
-    const voided = validOutput(this.events).find(({ offset }) => !offsets.has(offset));
+    const voided = validOutput(this.log.all).find(({ offset }) => !offsets.has(offset));
     if (!voided && this.restartOffset === undefined) return false;
-    const offset = (this.restartOffset = voided ? voided.offset - 1 : this.events.length);
+    const offset = (this.restartOffset = voided ? voided.offset - 1 : this.log.count);
     this.restart();
     for (const { type, data, step } of kept.filter((event) => event.offset > offset))
       void this.append({ type, data, step });
     return true;
   }
 
-  /** Each event stays the same object, so that handlers can keep those of `output` in a set. */
   private append(message: Message, effects: readonly Effect[] = [], isAwaited = false): Promise<void> {
     const json = stringifyJson(message);
     const stored = this.reports.event(json, isAwaited);
     const copy = typeof message.data === 'object' ? (this.reports.parse(json) as Message) : message;
-    const event = { ...copy, offset: this.events.length + 1 } as RunEvent;
-    const lists = [this.events, ...effects.map(({ output }) => output)];
-    for (const list of lists) list.push(event);
+    const event = this.log.add(copy);
+    for (const { output } of effects) output.push(event);
     stored.catch((error: unknown) => {
       if (!isRefusedContent(error)) return;
-      for (const later of this.events.slice(event.offset)) Object.assign(later, { offset: later.offset - 1 });
-      for (const list of lists) list.splice(list.indexOf(event), 1);
+      this.log.remove(event);
+      for (const { output } of effects) output.splice(output.indexOf(event), 1);
     });
     return stored;
   }

@@ -2,7 +2,7 @@
 import { RunFailed } from '../errors.js';
 import { beginningOf } from '../unicode.js';
 import { placeOf } from './journal.js';
-import { canonicalJson } from './output.js';
+import { canonicalJson } from './output-set.js';
 import type { AttemptParts } from './parts.js';
 import type { StoredQuestion } from './routes.js';
 import { REPEATED_NAME_BYTES } from './run.js';

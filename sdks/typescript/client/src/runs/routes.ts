@@ -27,9 +27,17 @@ export interface RunJson extends Omit<Run, 'retryOf' | 'waitsFor' | 'createdAt' 
 /** A run that was sent, and whose current state has not been read. */
 export type PendingRun = Pick<RunJson, 'id' | 'agent'> & { readonly status: 'queued' };
 
+/** Consecutive `output` events, as lines of JSON without their offsets. */
+interface PackedOutput {
+  readonly lines: string;
+}
+
+/** Servers of 0.3 ignore it. */
+const PREFER_PACKED = { prefer: 'output=packed' };
+
 /** A page of the events and results of earlier attempts. */
 export interface JournalPage {
-  readonly events: readonly RunEvent[];
+  readonly events: readonly (RunEvent | PackedOutput)[];
   readonly results: readonly StoredResult[];
   readonly next: string | null;
 }
@@ -344,7 +352,7 @@ export class RunRoutes {
     let isInDoubt = false;
     const answer = await this.request('POST', '/claim', body, {
       // A pool's claim has no idempotency record, so a retry never returns the runs of an abandoned attempt.
-      headers: { ...(!this.isPool && once().headers), 'run-listener': listener },
+      headers: { ...(!this.isPool && once().headers), 'run-listener': listener, ...PREFER_PACKED },
       waitMs: CLAIM_WAIT_MS,
       onTimeout: () => (isInDoubt = !this.isPool),
       ...options,
@@ -375,9 +383,8 @@ export class RunRoutes {
   }
 
   journal(id: string, cursor: string): Promise<JournalPage> {
-    return this.limited(() =>
-      this.object('GET', `${pathOf(id)}/journal?cursor=${encodeURIComponent(cursor)}`),
-    );
+    const path = `${pathOf(id)}/journal?cursor=${encodeURIComponent(cursor)}`;
+    return this.limited(() => this.object('GET', path, undefined, { headers: PREFER_PACKED }));
   }
 
   /** `reports` are JSON texts. */

@@ -1,5 +1,6 @@
 // The functions of `once`, `hold` and `race` around a call of the context.
 import { asyncStorage } from './context.js';
+import type { OffsetRange } from './routes.js';
 import type { RunEvent } from './run.js';
 
 /** One call of a function of `once`. */
@@ -7,7 +8,8 @@ export interface Effect {
   readonly name: string;
   /** Identifies the call among all calls of the run. */
   readonly path: string;
-  readonly output: RunEvent[];
+  /** A stored event keeps its offset, but a new one moves if the server refuses an earlier one. */
+  readonly output: (RunEvent | OffsetRange)[];
   /** The results and waits that it has reached. */
   readonly nested: Set<string>;
 }

@@ -64,7 +64,7 @@ export class Stay {
     output.stopHolding();
     return {
       type: 'wait',
-      offset: output.events.length,
+      offset: output.log.count,
       place: waits.lastPlace,
       questions: waits.questions.announce(waits.namesOf('question')),
       sleeps: waits.namesOf('sleep'),
@@ -85,7 +85,7 @@ export class Stay {
     if (claimed.listener === undefined) return;
     output.restart();
     const marksOutput = idle && place !== this.markedPlace && !output.isHolding;
-    const mark = marksOutput && { offset: output.events.length, place };
+    const mark = marksOutput && { offset: output.log.count, place };
     if (marksOutput) this.markedPlace = place;
     const open = questions.announce([...questions.unreached, ...this.waits.namesOf('question')]);
     await Promise.all([journal.save(), reports.stay({ idle, questions: open, ...mark })]);

@@ -96,15 +96,14 @@ class Attempt:
     async def load(self) -> None:
         """Reads the events and results of earlier attempts. The claim usually has them all."""
         page = self.claimed.fields
-        messages: list[Mapping[str, Any]] = []
         while True:
-            messages += page["events"]
+            self.output.log.load(page["events"])
             for result in page["results"]:
                 self.journal.load(result)
             if page["next"] is None or self.driver.reason:
                 break
             page = await self.routes.journal(self.claimed.run.id, page["next"])
-        self.output.begin(messages, self.claimed, self.journal.notes)
+        self.output.begin(self.claimed, self.journal.notes)
         with self.lock:
             notes = self.journal.order_notes
             self.callers.root_calls = {note["call"] for note in notes if note["lane"] == ROOT_LANE}

@@ -6,28 +6,28 @@ then, equal output is new.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from typing import Any
 
+from ._event_log import EventLog, NewEvent
 from ._jobs import current_caller
-from ._run import RunEvent, valid_output
+from ._output_set import OutputSet
 
 
 class MissingOutput:
     def __init__(self) -> None:
-        self.repetitions: set[object] = set()
+        self.repetitions: list[NewEvent] = []
         """The events of this attempt that equal missing ones."""
-        self._counts: dict[str, int] = {}
-        """By the canonical JSON of the data."""
+        self._events: OutputSet | None = None
         self._is_dismissed = False
         self._excluded: set[object] = set()
 
     @property
     def is_expected(self) -> bool:
-        return not self._is_dismissed and bool(self._counts)
+        return not self._is_dismissed and self._events is not None and not self._events.is_empty
 
-    def add(self, text: str, count: int) -> None:
-        if count > 0:
-            self._counts[text] = count
+    def expect(self, events: OutputSet) -> None:
+        """Only the first call has events, even if the handler passes several waits."""
+        self._events = self._events or events
 
     def dismiss(self) -> None:
         """The handler has replaced its output, or may have skipped it on purpose."""
@@ -37,20 +37,22 @@ class MissingOutput:
         """The caller continues from the last wait, so it is no late branch."""
         self._excluded.add(current_caller())
 
-    def take(self, text: str) -> bool:
+    def take(self, data: Any) -> bool:
         """Returns whether this output may come from a late branch. It is then no longer missing."""
-        if text not in self._counts or current_caller() in self._excluded:
+        if self._events is None or not self.is_expected or current_caller() in self._excluded:
             return False
-        self.add(text, self._counts.pop(text) - 1)
-        return True
+        return self._events.take(data) is not None
 
 
-def offset_after_moves(events: Sequence[RunEvent], wait_offset: int) -> int:
+def offset_after_moves(log: EventLog, wait_offset: int) -> int:
     """Returns the end of the output before a wait. A ``restart`` that voids repetitions moves some behind that wait."""
-    valid = {event.offset: event for event in valid_output(events)}
-    later = [event for event in valid.values() if event.offset > wait_offset]
-    moved = 0
-    for event in valid_output(events[:wait_offset]):
-        if moved < len(later) and event.offset not in valid and later[moved].data == event.data:
-            moved += 1
-    return later[moved - 1].offset if moved else wait_offset
+    valid = log.valid_flags(log.count)
+    was_valid = log.valid_flags(wait_offset)
+    end = wait_offset
+    copy = valid.find(1, end + 1)
+    # A restart voids all output after its offset, so the voided events follow the last valid one.
+    for offset in range(valid.rfind(1, 0, wait_offset + 1) + 1, wait_offset + 1):
+        if copy > 0 and was_valid[offset] and log.at(offset).data == log.at(copy).data:
+            end = copy
+            copy = valid.find(1, end + 1)
+    return end

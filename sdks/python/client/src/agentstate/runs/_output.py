@@ -2,54 +2,34 @@
 
 from __future__ import annotations
 
-import json
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from itertools import takewhile
 from typing import Any
 
 from ..streams._content import json_bytes
+from ._event_log import EventLog, NewEvent
 from ._journal import place_of
 from ._missing_output import MissingOutput, offset_after_moves
-from ._outbox import Item, Reports, is_refused_content
+from ._outbox import Item, Reports
+from ._output_set import OutputSet
 from ._routes import ClaimedRun
 from ._run import RunEvent, valid_output
 from ._scopes import Effect
-
-
-def _number(text: str) -> float:
-    return int(number) if (number := float(text)).is_integer() else number
-
-
-def canonical_json(value: Any) -> str:
-    """Equal values have the same text, whatever the order of their members and the notation of their numbers."""
-    return json.dumps(json.loads(json_bytes(value), parse_float=_number), sort_keys=True)
-
-
-@dataclass(eq=False, slots=True)
-class _Event:
-    message: Mapping[str, Any] | bytes
-    item: Item | None = None
-    """Set for the events of this attempt, which may not be committed yet."""
-    is_kept: bool = False
-    """Output of an earlier attempt that stays valid."""
-
-    def parsed(self) -> Mapping[str, Any]:
-        if isinstance(self.message, bytes):
-            self.message = json.loads(self.message)
-        return self.message
 
 
 class Output:
     """Callers that change it hold the lock."""
 
     def __init__(self, reports: Reports) -> None:
+        self.log = EventLog(reports)
         self.missing = MissingOutput()
         self._reports = reports
-        self._all: list[_Event] = []
         self._step_of: Callable[[], str | None] = lambda: None
-        self._unrepeated: dict[str, list[int]] = {}
-        """The offsets of valid output that the handler has not repeated. By content, as branches can change order."""
+        self._kept = bytearray()
+        """Has a 1 at the offset of each output of earlier attempts that stays valid."""
+        self._unrepeated = OutputSet(self.log)
+        """The part of it that the handler has not repeated yet."""
         self._held: list[tuple[bytes, Sequence[Effect]]] | None = None
         """Other output, until the handler reaches its last wait. If it has not repeated everything by then, this output
         stands for the missing part, as the tokens of a model do. Otherwise, it is new."""
@@ -60,39 +40,26 @@ class Output:
         """Set until the ``restart`` is appended. Not before the handler acts, because it may call ``resume``."""
 
     @property
-    def events(self) -> list[RunEvent]:
-        messages = (event.parsed() for event in self._stored())
-        return [RunEvent(one["type"], one.get("data"), at, one.get("step")) for at, one in enumerate(messages, 1)]
-
-    @property
-    def count(self) -> int:
-        return len(self._stored())
-
-    @property
     def is_holding(self) -> bool:
         return self._held is not None
 
-    def begin(self, messages: Sequence[Mapping[str, Any]], claimed: ClaimedRun, notes: Sequence[Any]) -> None:
-        self._all = [_Event(message) for message in messages]
-        events = self.events
+    def begin(self, claimed: ClaimedRun, notes: Sequence[Any]) -> None:
+        """Call it when ``log`` has the events of the earlier attempts."""
+        log = self.log
         last_wait = claimed.fields["last_wait"] or {"offset": 0}
         early = {question["id"] for question in claimed.questions if question.get("early")}
-        marks = [event.offset for event in events if event.type == "waiting" and event.data["id"] not in early]
-        offset = min(max([*marks, last_wait["offset"]]), len(events))
+        asked = {mark.offset: mark.data["id"] for mark in log.marks if mark.type == "waiting"}
+        offset = min(max([*(at for at, id in asked.items() if id not in early), last_wait["offset"]]), log.count)
         if last_wait.get("place") and last_wait["offset"] >= offset:
             self._last_places.add(str(last_wait["place"]))
-        for event in reversed(events[:offset]):
-            if event.type != "waiting":
-                break
-            self._last_places.add(place_of("question", event.data["id"]))
-        offset = offset_after_moves(events, offset)
+        for at in takewhile(asked.__contains__, range(offset, 0, -1)):
+            self._last_places.add(place_of("question", asked[at]))
+        offset = offset_after_moves(log, offset)
         self._restart_offset = offset if claimed.fields["restart"] else None
         self._parallel_offset = next((note["offset"] for note in notes if note["type"] == "output"), math.inf)
-        for event in reversed(valid_output(events)):
-            if event.offset <= offset:
-                self._all[event.offset - 1].is_kept = True
-                self._unrepeated.setdefault(canonical_json(event.data), []).append(event.offset)
-        self._held = [] if self._unrepeated else None
+        self._kept = log.valid_flags(log.count)[: offset + 1]
+        self._unrepeated = OutputSet(log, self._kept)
+        self._held = None if self._unrepeated.is_empty else []
 
     def restart(self) -> None:
         if (offset := self._restart_offset) is not None:
@@ -103,21 +70,15 @@ class Output:
         """The handler emits while a call is open. Returns a note for later attempts, the first time."""
         if self._parallel_offset < math.inf:
             return None
-        self._parallel_offset = self.count
+        self._parallel_offset = self.log.count
         return {"type": "output", "offset": self._parallel_offset}
 
     def is_repeated(self, data: Any, effects: Sequence[Effect]) -> bool:
         """Whether an earlier attempt has emitted this value. That event then counts as emitted."""
-        if not self._unrepeated or not (same := self._unrepeated.get(text := canonical_json(data))):
-            return False
-        event = self._all[same.pop() - 1]
-        for effect in effects:
-            effect.output.append(event)
-        if not same:
-            del self._unrepeated[text]
-        if not self._unrepeated:
-            self.stop_holding()
-        return True
+        offset = self._unrepeated.take(data)
+        if offset is not None:
+            self._count_as_emitted(range(offset, offset + 1), effects)
+        return offset is not None
 
     def emit(self, data: Any, step: str | None, effects: Sequence[Effect], is_awaited: bool) -> Item | None:
         """Returns ``None`` if the event is held back or repeated."""
@@ -130,36 +91,34 @@ class Output:
         was_missing = self._take_missing(data)
         if was_missing and not self.missing.is_expected:
             return None
-        item = self._append(content, effects, is_awaited)
+        event = self._append(content, effects, is_awaited)
         if was_missing:
-            self.missing.repetitions.add(self._all[-1])
-        return item
+            self.missing.repetitions.append(event)
+        return event.item
 
     def add_question(self, id: str, data: Any) -> None:
         """The server appends this event itself."""
-        self._all.append(_Event({"type": "waiting", "data": {"id": id, "data": data}}))
+        self.log.add({"type": "waiting", "data": {"id": id, "data": data}})
 
     def repeat(self, ranges: Sequence[Sequence[int]], effects: Sequence[Effect]) -> None:
         """Stands in for a function of ``once`` that is not called again."""
-        for event in [event for first, last in ranges for event in self._all[first - 1 : last]]:
-            message = event.parsed()
-            if message["type"] != "output" or self.is_repeated(message.get("data"), effects):
-                continue
-            if not event.is_kept:
-                self.emit(message.get("data"), self._step_of() or message.get("step"), effects, False)
-                continue
-            self._take_missing(message.get("data"))
-            for effect in effects:
-                effect.output.append(event)
+        for first, last in ranges:
+            offsets = range(first, last + 1)
+            if taken := self._unrepeated.take_range(offsets):
+                self._count_as_emitted(taken, effects)
+            else:
+                for event in self.log.slice(offsets):
+                    self._repeat_event(event, effects)
 
     def ranges_of(self, effect: Effect) -> list[list[int]]:
+        self.log.drop_refused()
         ranges: list[list[int]] = []
-        offsets = {event: offset for offset, event in enumerate(self._stored(), 1)} if effect.output else {}
-        for offset in (offsets[event] for event in effect.output if event in offsets):
-            if ranges and ranges[-1][1] == offset - 1:
-                ranges[-1][1] = offset
-            else:
-                ranges.append([offset, offset])
+        for part in effect.output:
+            first, last = (part[0], part[-1]) if isinstance(part, range) else (part.offset, part.offset)
+            if ranges and ranges[-1][1] == first - 1:
+                ranges[-1][1] = last
+            elif first > 0:
+                ranges.append([first, last])
         return ranges
 
     def reach(self, place: str) -> bool:
@@ -176,13 +135,8 @@ class Output:
 
     def pass_last_wait(self) -> None:
         """From here on, output that equals an earlier event is new, unless a parallel branch has emitted that."""
-        if self.is_holding:
-            return
-        for text, offsets in [*self._unrepeated.items()]:
-            self.missing.add(text, sum(offset <= self._parallel_offset for offset in offsets))
-            offsets[:] = [offset for offset in offsets if offset > self._parallel_offset]
-            if not offsets:
-                del self._unrepeated[text]
+        if not self.is_holding:
+            self.missing.expect(self._unrepeated.split(self._parallel_offset))
 
     def release_held(self) -> None:
         """A new effect has ended, so the handler is on a new path, and the held output is new."""
@@ -199,25 +153,41 @@ class Output:
         """Returns whether it has appended events."""
         self._step_of = step_of or self._step_of
         self._held = None
-        self._unrepeated.clear()
+        self._unrepeated = OutputSet(self.log)
         self.missing.dismiss()
         offsets = {event.offset for event in kept}
-        for offset, stored in enumerate(self._stored(), 1):
-            stored.is_kept = offset in offsets
+        self._kept = bytearray(offset in offsets for offset in range(self.log.count + 1))
         return self._keep_only(kept)
+
+    def _repeat_event(self, event: RunEvent, effects: Sequence[Effect]) -> None:
+        if event.type != "output" or self.is_repeated(event.data, effects):
+            return
+        if event.offset < len(self._kept) and self._kept[event.offset]:
+            self._take_missing(event.data)
+            for effect in effects:
+                effect.output.append(range(event.offset, event.offset + 1))
+        else:
+            self.emit(event.data, self._step_of() or event.step, effects, False)
+
+    def _count_as_emitted(self, offsets: range, effects: Sequence[Effect]) -> None:
+        for effect in effects:
+            effect.output.append(offsets)
+        if self._unrepeated.is_empty:
+            self.stop_holding()
 
     def _take_missing(self, data: Any) -> bool:
         """Returns whether the value was missing. The last one proves that the others were repetitions, too."""
         missing = self.missing
-        was_missing = missing.is_expected and missing.take(canonical_json(data))
+        was_missing = missing.take(data)
         if was_missing and missing.repetitions and not missing.is_expected:
-            repeated = {offset for offset, event in enumerate(self._stored(), 1) if event in missing.repetitions}
-            self._keep_only([event for event in valid_output(self.events) if event.offset not in repeated])
+            output = valid_output(self.log.all)
+            repeated = {event.offset for event in missing.repetitions}
+            self._keep_only([event for event in output if event.offset not in repeated])
         return was_missing
 
     def _keep_only(self, kept: Sequence[RunEvent]) -> bool:
         """Voids all other output. Returns whether it has appended events."""
-        events = self.events
+        events = self.log.all
         offsets = {event.offset for event in kept}
         voided = [event.offset for event in valid_output(events) if event.offset not in offsets]
         if not voided and self._restart_offset is None:
@@ -229,14 +199,10 @@ class Output:
                 self._append(json_bytes({"type": "output", "data": event.data, "step": event.step}))
         return True
 
-    def _stored(self) -> list[_Event]:
-        return [event for event in self._all if not (event.item and is_refused_content(event.item.error))]
-
     def _append(
         self, content: bytes, effects: Sequence[Effect] = (), is_awaited: bool = False, *, is_output: bool = True
-    ) -> Item:
-        item = self._reports.event(content, is_output=is_output, is_awaited=is_awaited)
-        self._all.append(event := _Event(content, item))
+    ) -> NewEvent:
+        event = self.log.add(content, self._reports.event(content, is_output=is_output, is_awaited=is_awaited))
         for effect in effects:
             effect.output.append(event)
-        return item
+        return event

@@ -7,7 +7,7 @@ from typing import Any
 
 from ..errors import RunFailed
 from ._journal import place_of
-from ._output import canonical_json
+from ._output_set import canonical_json
 from ._parts import Parts
 from ._run import with_suffix
 

@@ -31,6 +31,8 @@ _WAIT_SECONDS = 50
 _NEWS_WAIT_SECONDS = 5
 # A node sends a comment after 10 seconds without events.
 _SILENCE_SECONDS = 20.0
+# Servers of 0.3 ignore this preference.
+_PACKED_OUTPUT = "output=packed"
 _MAX_RECONNECT_DELAY = 10.0
 _PAGE_RUNS = 1_000
 # The server waits for whole seconds, so the rest of a timeout needs polling.
@@ -212,6 +214,7 @@ class Routes:
         requested, timeouts = time.monotonic(), list[None]()
         request = self._write("/claim", json_of({"wait_seconds": _WAIT_SECONDS, **fields}))
         request.headers["run-listener"] = listener
+        request.headers["prefer"] = _PACKED_OUTPUT
         response = await self._send(
             request._replace(wait=_WAIT_SECONDS, abort=abort, on_timeout=lambda: timeouts.append(None), on_failure=warn)
         )
@@ -237,7 +240,8 @@ class Routes:
         return news
 
     async def journal(self, id: str, cursor: str) -> Mapping[str, Any]:
-        response = await self._get(f"{_path_of(id)}/journal?cursor={quote(cursor, safe='')}")
+        path = f"{self._root}{_path_of(id)}/journal?cursor={quote(cursor, safe='')}"
+        response = await self._send(Request("GET", path, {"prefer": _PACKED_OUTPUT}))
         page: Mapping[str, Any] = _parsed(response.content, dict)
         return page
 

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
-from typing import Any
 
+from ._event_log import NewEvent
 from ._jobs import Flag
 
 HAS_CONTEXT = ContextVar("agentstate.has_context", default=False)
@@ -27,7 +27,8 @@ class Effect:
     name: str
     path: str
     """Identifies the call among all calls of the run."""
-    output: list[Any] = field(default_factory=list)
+    output: list[NewEvent | range] = field(default_factory=list)
+    """Its new events, and the offsets of stored ones."""
     nested: dict[str, None] = field(default_factory=dict)
     """The results and waits that it has reached."""
     may_finish_late: bool = False

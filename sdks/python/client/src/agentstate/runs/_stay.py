@@ -76,7 +76,7 @@ class Stay:
         output.stop_holding()
         return {
             "type": "wait",
-            "offset": output.count,
+            "offset": output.log.count,
             "place": waits.last_place,
             "questions": waits.questions.announce(waits.names_of("question")),
             "sleeps": waits.names_of("sleep"),
@@ -104,7 +104,7 @@ class Stay:
         output.restart()
         if self.is_resting and waits.last_place != self._marked_place and not output.is_holding:
             self._marked_place = waits.last_place
-            stay |= {"offset": output.count, "place": waits.last_place}
+            stay |= {"offset": output.log.count, "place": waits.last_place}
         stay["questions"] = waits.questions.announce([*waits.questions.unreached, *waits.names_of("question")])
         self._last_report = [*self._parts.journal.save(), self._parts.reports.stay(stay)]
         return self._last_report

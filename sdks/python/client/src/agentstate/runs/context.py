@@ -64,7 +64,8 @@ class _Context:
     @property
     def output(self) -> list[RunEvent]:
         """The ``output`` events so far that no ``restart`` has voided, including those of earlier attempts."""
-        return valid_output(self._attempt.output.events)
+        with self._attempt.lock:
+            return valid_output(self._attempt.output.log.all)
 
     @property
     def is_stopped(self) -> bool:
