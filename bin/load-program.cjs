@@ -11,6 +11,8 @@ const vm = require('node:vm');
 // inlining, a new cluster on two cores completes about 45% more puts in its first six seconds, and as many later (Node 22).
 setFlagsFromString('--max-inlined-bytecode-size=120');
 setFlagsFromString('--max-inlined-bytecode-size-cumulative=200');
+// Node 22 lacks Maglev, V8's middle tier, so the code of a request would stay unoptimized for its first 3,000 calls and more.
+if (process.versions.node.startsWith('22.')) setFlagsFromString('--invocation-count-for-turbofan=400');
 
 const folder = path.join(__dirname, '../dist/program');
 const program = path.join(folder, 'agentstate.js');
