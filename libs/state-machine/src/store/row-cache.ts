@@ -224,6 +224,7 @@ function isCached(key: Uint8Array): boolean {
     table === Table.changes ||
     table === Table.namespaces ||
     table === Table.counters ||
+    table === Table.rules ||
     table === Table.fieldIndexes ||
     table === Table.rewinds ||
     table === Table.leases ||
