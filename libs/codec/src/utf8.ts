@@ -4,7 +4,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /** Up to this length, a loop over the characters is faster than a call into the runtime's encoder. */
-const SHORT_CHARACTERS = 48;
+const SHORT_CHARACTERS = 80;
 
 /** Length of `text` in bytes of UTF-8. `text` must be well-formed. */
 export function utf8Length(text: string): number {
