@@ -163,7 +163,9 @@ export interface News {
 /** The result of one report: the status 200, or an error. */
 export type Reported = Problem & { readonly stopping?: boolean; readonly held_back?: boolean };
 
-type Sending = Partial<Pick<OutgoingRequest, 'headers' | 'waitMs' | 'onTimeout' | 'onRetry'>> & {
+type Sending = Partial<
+  Pick<OutgoingRequest, 'headers' | 'waitMs' | 'onTimeout' | 'onRetry' | 'prefersLeader'>
+> & {
   readonly signal?: AbortSignal | undefined;
 };
 
@@ -251,7 +253,9 @@ export class RunRoutes {
 
   send(body: object): Promise<RunJson> {
     const traceparent = activeTraceparent();
-    return this.object('POST', '', body, traceparent === undefined ? {} : { headers: { traceparent } });
+    const headers: Record<string, string> = traceparent === undefined ? {} : { traceparent };
+    // Its id makes a send safe to repeat at an endpoint, as the sequence numbers do for reports.
+    return this.object('POST', '', body, { headers, prefersLeader: true });
   }
 
   get(id: string): Promise<RunJson> {
@@ -390,7 +394,9 @@ export class RunRoutes {
   /** `reports` are JSON texts. */
   async report(reports: readonly string[]): Promise<readonly Reported[]> {
     const body = `{"reports":[${reports.join(',')}]}`;
-    return pageOf<Reported>(await this.limited(() => this.request('POST', '/reports', body))).items;
+    return pageOf<Reported>(
+      await this.limited(() => this.request('POST', '/reports', body, { prefersLeader: true })),
+    ).items;
   }
 
   parse(json: string): unknown {

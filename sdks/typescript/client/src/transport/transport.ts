@@ -41,7 +41,7 @@ export interface OutgoingRequest {
   readonly onTimeout?: () => void;
   /** Receives the error of each attempt that is followed by a retry. */
   readonly onRetry?: ((error: unknown) => void) | undefined;
-  /** Marks a read that is cheapest at the leader. */
+  /** Marks a request that is cheapest at the leader, and is safe to repeat without an idempotency key. */
   readonly prefersLeader?: boolean;
 }
 
