@@ -33,6 +33,7 @@ _NEWS_WAIT_SECONDS = 5
 _SILENCE_SECONDS = 20.0
 # Servers of 0.3 ignore this preference.
 _PACKED_OUTPUT = "output=packed"
+_REMEMBERED_RUNS = 1_000
 _MAX_RECONNECT_DELAY = 10.0
 _PAGE_RUNS = 1_000
 # The server waits for whole seconds, so the rest of a timeout needs polling.
@@ -87,6 +88,8 @@ class Routes:
         self.reconnects = Retry(base_delay=transport.settings.retry.base_delay, max_delay=_MAX_RECONNECT_DELAY)
         # Paths below `/v1/stream/` belong to streams.
         self._root = f"{'/v1/%73tream' if ns.name == 'stream' else ns_path(ns.name)}/runs"
+        # The agents by the ids of runs. A wait for one of them needs no first request that finds it.
+        self._last_sent: dict[str, str | None] = {}
 
     def of(self, namespace: str) -> Routes:
         """Returns the routes of one namespace of the pattern."""
@@ -94,7 +97,11 @@ class Routes:
 
     async def send(self, fields: Mapping[str, Any]) -> Run:
         request = self._write("", json_of(fields))
-        return self._run_of(await self._send(request._replace(headers={**request.headers, **trace_headers()})))
+        run = self._run_of(await self._send(request._replace(headers={**request.headers, **trace_headers()})))
+        if len(self._last_sent) >= _REMEMBERED_RUNS:
+            self._last_sent.clear()
+        self._last_sent[run.id] = run.agent
+        return run
 
     async def get(self, id: str, wait_seconds: int = 0) -> Run:
         query = f"?wait_seconds={wait_seconds}" if wait_seconds else ""
@@ -144,14 +151,19 @@ class Routes:
         await self._post("/terminate", json_of({"thread": checked_name("thread", thread)}))
 
     async def wait(self, id: str, seconds: float | None) -> Run:
-        """Returns a run when it is waiting or finished. After the first response, it continues after an outage."""
+        """Returns a run when it is waiting or finished. Once the run is known, it continues after an outage."""
         deadline = time.monotonic() + (math.inf if seconds is None else seconds)
-        run, failures, runtime = await self.get(id), 0, self.transport.runtime
-        while run.status in ("queued", "running"):
+        failures, runtime = 0, self.transport.runtime
+        # Even without time to wait, a finished run is returned.
+        was_sent = id in self._last_sent and (seconds is None or seconds >= 1)
+        agent = self._last_sent.pop(id, None)
+        run = None if was_sent else await self.get(id)
+        while run is None or run.status in ("queued", "running"):
+            agent = agent if run is None else run.agent
             if (remaining := deadline - time.monotonic()) <= 0:
-                workers = "its workers" if run.agent is None else f"the workers of agent {run.agent!r}"
+                workers = "its workers" if agent is None else f"the workers of agent {agent!r}"
                 raise WaitTimeoutError(f"run {id!r} is not finished after {seconds} s; check {workers}")
-            if remaining < 1:
+            if remaining < 1 and run is not None:
                 await runtime.sleep(min(remaining, _POLL_SECONDS))
             try:
                 run, failures = await self._get_before(id, deadline), 0
