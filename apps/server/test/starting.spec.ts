@@ -80,6 +80,14 @@ describe('a starting node', () => {
     }
   });
 
+  it('makes an EventSource reconnect', async () => {
+    const headers = { accept: 'text/event-stream', 'cache-control': 'no-cache' };
+    expect(await send(start.ports.http, 'GET', '/v1/a/watch', { headers })).toMatchObject({
+      status: 200,
+      text: 'retry: 1000\n\n',
+    });
+  });
+
   it('rejects all other requests with an API error after a short wait, even with a body', async () => {
     const requests = [
       ['PUT', '/v1/a/objects/x'],

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { StateError } from '#contracts';
-import { problemOf } from '../http/errors';
+import { errorResponse } from '../http/event-source';
 import { discardRestOfBody } from '../http/refused-bodies';
 import { ALIVE, type ProbeResponse, readinessResponse } from '../http/probe-responses';
 import type { Lifecycle } from '../process/lifecycle';
@@ -48,8 +48,8 @@ export function respondWhileStarting(
       'not_ready',
       'The node is starting. Retry later; GET /ready shows the pending step.',
     );
-    const { status, headers, json } = problemOf(error, requestId);
-    respond(status, headers, json);
+    const { status, headers, text } = errorResponse(message, error, requestId);
+    respond(status, headers, text);
   });
 }
 

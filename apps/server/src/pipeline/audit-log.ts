@@ -117,7 +117,7 @@ export class AuditLog implements OnApplicationShutdown {
         method: request.method,
         route: request.route?.url,
         status,
-        outcome: isDenied(code, status) ? 'denied' : status < 400 ? 'ok' : 'failed',
+        outcome: isDenied(code, status) ? 'denied' : status < 400 && code === undefined ? 'ok' : 'failed',
         code,
         ...target,
       },

@@ -4,7 +4,8 @@ import type { Engine } from '#replication';
 import { Pending } from '#tokens';
 import { Authorizer, type CapabilityOperation, mcpNamespaceOf } from '../auth';
 import { memoryBudget, SERVER_CONFIG, type ServerConfig } from '../config';
-import { problemOf, stateErrorOf } from '../http/errors';
+import { stateErrorOf } from '../http/errors';
+import { errorResponse } from '../http/event-source';
 import { patternOf } from '../http/identifiers';
 import { JSON_CONTENT_TYPE } from '../http/json-text';
 import { queryParameters } from '../http/query-string';
@@ -105,9 +106,9 @@ export class Pipeline {
       );
     }
     if (reply.sent) return;
-    const { status, headers, json } = problemOf(error, request.id);
+    const { status, headers, text } = errorResponse(request, error, request.id);
     for (const [name, value] of headers) reply.header(name, value);
-    reply.code(status).send(json);
+    reply.code(status).send(text);
   }
 
   /** The last stages: audit, metrics and tracing. They run when a response begins, even if its client has disconnected. */

@@ -5,7 +5,6 @@ import type { Engine } from '#replication';
 import { Authorizer } from '../../auth';
 import type { ApiRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
-import { reconnectFrame } from '../responses/event-source';
 import { EventStream } from '../responses/event-stream';
 import { followStream, StreamChanges } from '../streams/stream-changes';
 import { denied } from '../writes/permissions';
@@ -59,23 +58,16 @@ export class LiveRuns {
 
   /** Resolves once the response has begun. An error before that becomes the response. */
   async sendEvents(reply: FastifyReply, id: string, after: string | undefined): Promise<void> {
-    const { access, method, headers } = reply.request;
+    const { access } = reply.request;
     const position = new EventPosition(after);
     const stream = new EventStream(reply);
-    try {
-      const at = await this.reads.run(access, id);
-      // As for a stream, only waiting for events needs WATCH.
-      if (access.operation !== 'WATCH' && !at.run.isFinished) throw denied('WATCH', access.ns);
-      if (position.hasEnded && !at.run.isFinished) throw eventsAreGone();
-      if (!position.hasEnded) await this.begin(reply, stream, at, position);
-      // Only this status keeps an EventSource from reconnecting.
-      if (!stream.isOpen) reply.code(204).send();
-    } catch (error) {
-      const frame = reconnectFrame(error, method, headers);
-      if (frame === undefined) throw error;
-      stream.write(frame);
-      stream.end();
-    }
+    const at = await this.reads.run(access, id);
+    // As for a stream, only waiting for events needs WATCH.
+    if (access.operation !== 'WATCH' && !at.run.isFinished) throw denied('WATCH', access.ns);
+    if (position.hasEnded && !at.run.isFinished) throw eventsAreGone();
+    if (!position.hasEnded) await this.begin(reply, stream, at, position);
+    // Only this status keeps an EventSource from reconnecting.
+    if (!stream.isOpen) reply.code(204).send();
   }
 
   private async begin(

@@ -11,7 +11,6 @@ import { invalidField } from '../../http/errors';
 import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { liveFilter } from '../query/live-filter';
-import { reconnectFrame } from '../responses/event-source';
 import { EventStream } from '../responses/event-stream';
 import { CombinedStream, decodePositions } from './combined-stream';
 import {
@@ -46,14 +45,7 @@ export class WatchService {
       () => handle?.close(),
     );
     const revoked = this.authorizer.whileAuthorized(reply.request);
-    try {
-      handle = await this.engine.watch(watch, stream);
-    } catch (error) {
-      const frame = reconnectFrame(error, request.method, request.headers);
-      if (frame === undefined) throw error;
-      stream.write(frame);
-      return stream.end();
-    }
+    handle = await this.engine.watch(watch, stream);
     if (stream.isDisconnected) return handle.close();
     stream.open();
     finishWhen(revoked, handle);
