@@ -1,3 +1,4 @@
+import { SseParser } from '#testkit';
 import { until } from '../../../tools/launcher/until';
 import { type Claimed, output, RunsApi } from './runs-api';
 import { KEY, startTestServer, type TestServer } from './test-server';
@@ -199,6 +200,36 @@ it('follows events live, resumes by id or offset, and stops an EventSource', asy
     async (after) => (await api.events('a', `?after=${after}`)).status,
   );
   expect(await Promise.all(statuses)).toEqual([204, 204, 410, 400]);
+});
+
+it('gives the event of a question its outcome, once that is final', async () => {
+  const questions = [
+    { id: 'ok', data: { outcome: 'mine' } },
+    { id: 'late', timeout_seconds: 0.001 },
+    { id: 'dropped' },
+    { id: 'open' },
+  ];
+  await api.report(await api.start('a'), { end: { type: 'wait', questions } });
+  await api.answer('a');
+  await until('the timeout', async () => ((await api.run('a'))['questions'] as unknown[]).length === 2);
+  const [second] = await api.claim();
+  await api.report(second!, { end: { type: 'wait', questions: [{ id: 'open' }] } });
+  const read = async (): Promise<unknown[]> => {
+    const { text } = await api.call('GET', 'runs/a/events');
+    const events = new SseParser().push(Buffer.from(text));
+    return events.slice(0, 4).map(({ data }) => (JSON.parse(data) as { data: unknown }).data);
+  };
+  await until('no reader', () => test.watchers() === 0);
+  const whileWaiting = read();
+  await until('the reader', () => test.watchers() === 1);
+  await api.call('POST', 'runs/a/stop');
+  const final = [
+    { id: 'ok', data: { outcome: 'mine' }, outcome: 'answered' },
+    { id: 'late', data: null, outcome: 'unanswered' },
+  ];
+  const others = ['dropped', 'open'].map((id) => ({ id, data: null }));
+  expect(await whileWaiting).toEqual([...final, ...others]);
+  expect(await read()).toEqual([...final, ...others.map((one) => ({ ...one, outcome: 'unanswered' }))]);
 });
 
 it('pages the journal of a long run', async () => {

@@ -9,6 +9,7 @@ import { EventStream } from '../responses/event-stream';
 import { followStream, StreamChanges } from '../streams/stream-changes';
 import { denied } from '../writes/permissions';
 import { EventPosition, eventsAreGone, type NumberedEvent } from './event-position';
+import { withOutcomes } from './question-outcomes';
 import { type RunAt, RunReads } from './run-reads';
 
 /** A run is read again after this time, because an edit or an erasure doesn't change its stream. */
@@ -116,7 +117,7 @@ export class LiveRuns {
     for (let at = first; !stream.isDisconnected && following?.changes.isOver !== true;) {
       const page = await this.reads.events(access, at, position);
       if (!page && position.from !== STREAM_START && !at.run.isFinished) throw eventsAreGone();
-      const stored = page ? position.ofPage(page, at.run) : [];
+      const stored = page ? withOutcomes(position.ofPage(page, at.run), at.run) : [];
       const isAtEnd = (page?.isAtEnd ?? true) || position.isBehind(at.run);
       const events = [...stored, ...(isAtEnd && at.run.isFinished ? position.end(at.run) : [])];
       if (events.length > 0) write(framesOf(events));

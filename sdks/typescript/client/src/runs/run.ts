@@ -92,7 +92,10 @@ export type RunEvent =
       /** The run waits for an answer. */
       readonly type: 'waiting';
       /** The question. */
-      readonly data: RunQuestion;
+      readonly data: RunQuestion & {
+        /** Set if the question accepted no more answers when the event was read. */
+        readonly outcome?: 'answered' | 'unanswered';
+      };
       /** The number of the event. */
       readonly offset: number;
     }

@@ -103,7 +103,10 @@ class RunEvent(NamedTuple):
     type: Literal["output", "waiting", "restart", "end"]
     """``restart`` voids the earlier ``output`` events with a higher offset than ``data["offset"]``."""
     data: Any
-    """The emitted value; the question; ``{"offset"}``; or ``{"status", "output", "error"}``."""
+    """The emitted value; the question; ``{"offset"}``; or ``{"status", "output", "error"}``.
+
+    A question that accepted no more answers when the event was read has an ``outcome``: ``answered`` or ``unanswered``.
+    """
     offset: int
     """The number of the event, from 1."""
     step: str | None = None
