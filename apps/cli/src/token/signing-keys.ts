@@ -35,6 +35,11 @@ export function* signingKeys(options: KeyOptions, environment: NodeJS.ProcessEnv
 export function mintingKey(options: KeyOptions, environment: NodeJS.ProcessEnv): SigningKey {
   const [key] = signingKeys(options, environment);
   if (key !== undefined) return key;
+  const file = environment['CAP_KEY_ACTIVE_FILE'];
+  if (file && variable(environment, 'CAP_KEY_ACTIVE') === undefined)
+    throw new CommandFailure(
+      `CAP_KEY_ACTIVE_FILE names the empty file ${file}. Write the key of the server into it.`,
+    );
   throw new CommandFailure(
     options.kid === undefined
       ? 'no signing key is set. Set CAP_KEY_ACTIVE (or CAP_KEY_ACTIVE_FILE) to the key of the ' +

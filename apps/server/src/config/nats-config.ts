@@ -32,7 +32,7 @@ function credentialsGiven(
   if ((user === undefined) !== (password === undefined)) {
     const missing = user === undefined ? 'NATS_USER' : 'NATS_PASSWORD';
     throw new StartError(
-      `${missing} is not set, but NATS_USER and NATS_PASSWORD are required together. Set both or neither.`,
+      `${read.emptyFile(missing) ?? `${missing} is not set`}, but NATS_USER and NATS_PASSWORD are required together. Set both or neither.`,
     );
   }
   if ([user, token, seed, creds].filter((one) => one !== undefined).length > 1) {

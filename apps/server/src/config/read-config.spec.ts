@@ -100,6 +100,25 @@ describe('readConfig', () => {
     expect(startErrorOf({ ...promoted, CAP_KEY_NEXT: other })).toMatch(/^CAP_KEY_NEXT_ID must differ from/);
   });
 
+  it('names an empty file where it needs a value', () => {
+    const path = join(mkdtempSync(join(tmpdir(), 'agentstate-')), 'key');
+    writeFileSync(path, '\n');
+    const isEmpty = (name: string): string => `${name}_FILE names the empty file ${path}`;
+    const nats = { ...DEV, NATS_URL: 'nats://127.0.0.1', NATS_USER: 'u' };
+    expect(startErrorOf({ CAP_KEY_ACTIVE_FILE: path })).toContain(isEmpty('CAP_KEY_ACTIVE'));
+    expect(startErrorOf({ CAP_KEY_ACTIVE_FILE: path, CAP_KEY_NEXT: GUIDE_KEY })).toContain(
+      isEmpty('CAP_KEY_ACTIVE'),
+    );
+    expect(startErrorOf({ OIDC_ISSUERS_FILE: path })).toContain(isEmpty('OIDC_ISSUERS'));
+    expect(startErrorOf({ ...nats, NATS_PASSWORD_FILE: path })).toContain(isEmpty('NATS_PASSWORD'));
+    expect(readConfig({ ...DEV, CLUSTER_SECRET_FILE: path }).clusterSecretAbsence).toBe(
+      isEmpty('CLUSTER_SECRET'),
+    );
+    // The chart mounts empty files for the keys that a secret lacks.
+    const { capabilityKeys } = readConfig({ CAP_KEY_ACTIVE: GUIDE_KEY, CAP_KEY_NEXT_FILE: path });
+    expect(capabilityKeys).toHaveLength(1);
+  });
+
   it('requires a key outside dev mode', () => {
     for (const mode of [{}, { DEV_MODE: 'false' }, { DEV_MODE: '' }]) {
       expect(startErrorOf(mode)).toMatch(/^CAP_KEY_ACTIVE is not set\. .*Example: CAP_KEY_ACTIVE=/);

@@ -44,7 +44,7 @@ export function readConfig(environment: NodeJS.ProcessEnv, openFiles = MOST_OPEN
     tokenAudience: read('CAP_AUDIENCE'),
     peerHost: read('PEER_HOST'),
     peerPort: read('PEER_PORT') ?? self?.port ?? 7400,
-    clusterSecret: read('CLUSTER_SECRET'),
+    ...clusterSecretOf(read),
     clusterNodes,
     clusterJoin: read('CLUSTER_JOIN') ?? [],
     defaultReplicas: read('DEFAULT_REPLICAS') ?? defaultReplicasFor(clusterNodes.length),
@@ -169,6 +169,12 @@ function defaultQuota(read: Read): ServerConfig['defaultQuota'] {
   return Object.values(quota).some((limit) => limit !== undefined) ? quota : undefined;
 }
 
+function clusterSecretOf(read: Read): Pick<ServerConfig, 'clusterSecret' | 'clusterSecretAbsence'> {
+  const clusterSecret = read('CLUSTER_SECRET');
+  if (clusterSecret !== undefined) return { clusterSecret };
+  return { clusterSecretAbsence: read.emptyFile('CLUSTER_SECRET') ?? 'CLUSTER_SECRET is not set' };
+}
+
 function tokenSigners(
   read: Read,
   devMode: boolean,
@@ -184,8 +190,16 @@ function capabilityKeys(read: Read, isOptional: boolean): CapabilityKey[] {
   const activeId = read('CAP_KEY_ACTIVE_ID') ?? 'active';
   const nextId = read('CAP_KEY_NEXT_ID') ?? 'next';
   if (!active) {
+    if (isOptional && !next) return [];
+    const emptyKey = read.emptyFile('CAP_KEY_ACTIVE');
+    if (emptyKey)
+      throw new StartError(
+        `${emptyKey}. Write a key into it. Example: the output of openssl rand -base64 32`,
+      );
     if (next) throw new StartError('CAP_KEY_NEXT is set without CAP_KEY_ACTIVE. Set CAP_KEY_ACTIVE too.');
-    if (isOptional) return [];
+    const emptyIssuers = read.emptyFile('OIDC_ISSUERS');
+    if (emptyIssuers)
+      throw new StartError(`${emptyIssuers}. Write the list of issuers into it, or set CAP_KEY_ACTIVE.`);
     throw new StartError(
       `CAP_KEY_ACTIVE is not set. Set it to ${VARIABLES.CAP_KEY_ACTIVE.form}. ` +
         `Example: CAP_KEY_ACTIVE="$(openssl rand -base64 32)". With an identity provider, set OIDC_ISSUERS instead. For development, DEV_MODE=true runs without keys.`,

@@ -13,7 +13,7 @@ import {
 
 /** Returns a function that reads and parses variables. It throws a {@link StartError} for an invalid value. */
 export function reader(environment: NodeJS.ProcessEnv): Read {
-  return <Name extends VariableName>(name: Name) => {
+  const read = <Name extends VariableName>(name: Name): ValueOf<Name> | undefined => {
     const variable: ValueForm<unknown> = VARIABLES[name];
     const given = textOf(environment, name);
     const text = unquoted(given);
@@ -27,6 +27,11 @@ export function reader(environment: NodeJS.ProcessEnv): Read {
     }
     return value;
   };
+  const emptyFile = (name: VariableName): string | undefined => {
+    const path = filePathOf(environment, name);
+    return path && `${name}_FILE names the empty file ${path}`;
+  };
+  return Object.assign(read, { emptyFile });
 }
 
 /** The path in `<name>_FILE`, if the variable can be read from a file. */

@@ -64,6 +64,8 @@ export interface ServerConfig {
   readonly peerHost?: string;
   readonly peerPort: number;
   readonly clusterSecret?: string;
+  /** Without `clusterSecret`, the reason, as the beginning of a message. */
+  readonly clusterSecretAbsence?: string;
   readonly clusterNodes: readonly ClusterNode[];
   readonly clusterJoin: readonly HostAndPort[];
   readonly defaultReplicas: number;

@@ -102,8 +102,12 @@ export type VariableName = keyof typeof VARIABLES;
 export type ValueOf<Name extends VariableName> =
   (typeof VARIABLES)[Name] extends ValueForm<infer Value> ? Value : never;
 
-/** Returns the value of a variable; `undefined` if it is not set. */
-export type Read = <Name extends VariableName>(name: Name) => ValueOf<Name> | undefined;
+export interface Read {
+  /** Returns the value of a variable; `undefined` if it is not set, or its file is empty. */
+  <Name extends VariableName>(name: Name): ValueOf<Name> | undefined;
+  /** For a variable without a value, returns the beginning of a message if the cause is an empty file. */
+  emptyFile(name: VariableName): string | undefined;
+}
 
 /** Variables that can also be read from a file, named by `<name>_FILE`, as orchestrators mount secrets. */
 export const FILE_VARIABLES: readonly VariableName[] = [

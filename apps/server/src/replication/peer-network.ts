@@ -388,7 +388,7 @@ function credentials(config: ServerConfig, tls: ReloadingTls | undefined): Trans
   const secret = clusterSecret(config);
   if (secret === undefined && tls === undefined) {
     throw new StartError(
-      'CLUSTER_SECRET is not set. Nodes use it to authenticate each other. Example: CLUSTER_SECRET="$(openssl rand -hex 32)"',
+      `${config.clusterSecretAbsence}. Nodes use the secret to authenticate each other. Example: CLUSTER_SECRET="$(openssl rand -hex 32)"`,
     );
   }
   return tls === undefined ? { secret } : { secret, tls: () => peerMaterial(tls) };

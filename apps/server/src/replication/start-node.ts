@@ -202,7 +202,7 @@ async function openBus(
     ownSecret ??
     (hasOtherNodes(identity) ? undefined : randomBytes(32).toString('hex'));
   if (secret === undefined) {
-    logger.warn('CLUSTER_SECRET is not set, so NATS_URL is ignored; watch events use the peer links');
+    logger.warn(`${config.clusterSecretAbsence}, so NATS_URL is ignored; watch events use the peer links`);
     return undefined;
   }
   const { clusterId } = identity;
