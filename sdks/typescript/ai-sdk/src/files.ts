@@ -1,6 +1,7 @@
 // The files of a chat are attachments of its session log, named by their digests; see sdks/session-log/FORMAT.md.
 import type { SessionLog } from '@agentstate/client/session-log';
 import { type FileUIPart, isToolUIPart, type UIMessage } from 'ai';
+import { rangeResponse } from './ranges.js';
 
 /** A shorter file stays in its message. */
 const FILE_CHARACTERS = 4_096;
@@ -10,7 +11,8 @@ const BASE64_CHARACTERS = 65_536;
 const VALUE_BYTES = 900_000;
 export const MAX_FILES = 64;
 
-const DATA_URL = /^data:([\w.+/;=-]{0,200});base64,/;
+/** A browser's recording has parameters with commas or spaces, such as `video/webm;codecs=vp8,opus`. */
+const DATA_URL = /^data:([\w.+/=-]{0,200})(;[ -~]{0,200}?)??;base64,/;
 const FILE_URL = /\/files\/([0-9a-f]{64})\?(type=[\w.%-]{0,600})$/;
 const REFERENCE = /agentstate-(base64|json):([0-9a-f]{64})$/;
 /** Browsers run no script in these. */
@@ -76,10 +78,14 @@ export class Files {
     return text;
   }
 
-  /** Stores the content of a large `data:` URL, and returns its URL below `path`. */
+  /**
+   * Stores the content of a large `data:` URL, and returns its URL below `path`. The AI SDK and browsers end the type at its
+   * first comma, so no URL keeps such parameters.
+   */
   async storedUrlOf(url: string, path: string): Promise<string> {
-    const [start = '', type = ''] = DATA_URL.exec(url) ?? [];
-    if (!isLargeFile(url)) return url;
+    const [start = '', type = '', parameters = ''] = DATA_URL.exec(url) ?? [];
+    if (!isLargeFile(url))
+      return parameters.includes(',') ? `data:${type};base64,${url.slice(start.length)}` : url;
     return `${path}${await this.put(url.slice(start.length))}?${new URLSearchParams({ type }).toString()}`;
   }
 
@@ -131,9 +137,11 @@ export class Files {
   }
 
   /** The sender of a file chooses its type and content, so the response must not act as a page or a script of this origin. */
-  async respond(digest: string, type: string): Promise<Response | undefined> {
+  async respond(request: Request, digest: string, storedType: string): Promise<Response | undefined> {
     const base64 = await this.get(digest);
     if (base64 === undefined) return undefined;
+    // The URLs that 0.3 has stored can have parameters.
+    const [type = ''] = storedType.split(';');
     const isShown = SHOWN_TYPE.test(type);
     const headers = {
       'content-type': isShown || type === 'application/pdf' ? type : 'application/octet-stream',
@@ -142,7 +150,7 @@ export class Files {
       'x-content-type-options': 'nosniff',
       'cache-control': 'private, max-age=3600',
     };
-    return new Response(Buffer.from(base64, 'base64'), { headers });
+    return rangeResponse(request, Buffer.from(base64, 'base64'), headers);
   }
 }
 

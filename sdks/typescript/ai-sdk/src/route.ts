@@ -125,7 +125,7 @@ class Route {
     const action = method === 'GET' ? 'read' : stream ? 'stop' : 'delete';
     const history = await this.open({ request, chatId, action });
     if (file) {
-      const response = await history.files().respond(file, searchParams.get('type') ?? '');
+      const response = await history.files().respond(request, file, searchParams.get('type') ?? '');
       if (response) return response;
       throw new Refusal(404, 'The chat does not have this file.');
     }

@@ -108,6 +108,56 @@ it.each(['text/html', 'image/svg+xml', 'text/javascript'])(
   },
 );
 
+it.each([
+  ['video/webm;codecs=vp8,opus', 1_000_000],
+  ['audio/ogg; codecs=opus', 1_000_000],
+  ['audio/webm;codecs=opus', 10_000],
+  ['video/mp4; codecs="avc1.42E01E, mp4a.40.2"', 100],
+])('a recording of the type %s with %i bytes reaches the model and the page', async (type, bytes) => {
+  const [app, recording] = [start(), base64Of(bytes)];
+  app.worker();
+  await app.page().sendMessage({ text: 'Listen', files: [fileOf(recording, type)] });
+  expect(JSON.stringify(app.prompts).includes(`"${recording}"`)).toBe(true);
+  const url = (await app.read()).messages[0]?.parts.find(isFileUIPart)?.url as string;
+  const served = await (url.startsWith('data:') ? fetch : app.fetch)(url);
+  expect(served.headers.get('content-type')).toBe(type.split(';')[0]);
+  expect(Buffer.from(await served.arrayBuffer()).toString('base64') === recording).toBe(true);
+});
+
+it('a file is served in ranges, without which Safari plays no media', async () => {
+  const [app, video] = [start(), Buffer.from(base64Of(10_000), 'base64')];
+  const parts = [fileOf(video.toString('base64'), 'video/mp4')];
+  app.worker();
+  await app.page().sendMessage({ text: 'Look', files: parts });
+  const url = (await app.read()).messages[0]?.parts.find(isFileUIPart)?.url as string;
+  const cases: [headers: Record<string, string>, status: number, first?: number, last?: number][] = [
+    [{ range: 'bytes=0-1' }, 206, 0, 1],
+    [{ range: 'bytes=9000-' }, 206, 9_000, 9_999],
+    [{ range: 'bytes=9000-20000' }, 206, 9_000, 9_999],
+    [{ range: 'bytes=-10' }, 206, 9_990, 9_999],
+    [{ range: 'bytes=-20000' }, 206, 0, 9_999],
+    [{ range: 'bytes=10000-' }, 416],
+    [{ range: 'bytes=-0' }, 416],
+    [{ range: 'bytes=5-1' }, 200],
+    [{ range: 'bytes=-' }, 200],
+    [{ range: 'bytes=0-1,5-6' }, 200],
+    [{ range: 'bytes=0-1', 'if-range': '"other"' }, 200],
+    [{}, 200],
+  ];
+  for (const [headers, status, first = 0, last = 9_999] of cases) {
+    const served = await app.fetch(url, { headers });
+    const range = { 206: `bytes ${first}-${last}/10000`, 416: 'bytes */10000' }[status] ?? null;
+    expect([headers, served.status, served.headers.get('content-range')]).toEqual([headers, status, range]);
+    if (status === 416) continue;
+    expect(Buffer.from(await served.arrayBuffer()).equals(video.subarray(first, last + 1))).toBe(true);
+    expect(Object.fromEntries(served.headers)).toMatchObject({
+      'accept-ranges': 'bytes',
+      'content-length': `${last + 1 - first}`,
+      'content-type': 'video/mp4',
+    });
+  }
+});
+
 it('too many files are refused', async () => {
   const parts = Array<FileUIPart>(65).fill(fileOf('AAAA'));
   const headers = { 'content-type': 'application/json' };
