@@ -147,9 +147,8 @@ export class Recorder {
       } catch (error) {
         // The next attempt repeats an interrupted call.
         this.signal.throwIfAborted();
-        const { name, message } =
-          (thrown = error) instanceof Error ? (error as Error) : new Error(String(error));
-        return { error: { name, message } };
+        thrown = error;
+        return { error: storedErrorOf(error) };
       }
     });
     if ('error' in outcome) throw (thrown as Error | undefined) ?? Object.assign(new Error(), outcome.error);
@@ -189,6 +188,26 @@ export class Recorder {
       this.fail(error);
       throw error;
     }
+  }
+}
+
+/**
+ * Returns the fields of an error that gives the model the same text as the thrown value. The AI SDK sends a string as it is, an
+ * error's `toString()`, and other values as JSON. The text of an error without a name is its message.
+ */
+function storedErrorOf(thrown: unknown): Pick<Error, 'name' | 'message'> {
+  if (thrown instanceof Error) {
+    const { name, message } = thrown;
+    return thrown.toString === Error.prototype.toString
+      ? { name, message }
+      : { name: '', message: String(thrown) };
+  }
+  if (typeof thrown === 'string') return { name: '', message: thrown };
+  try {
+    return { name: '', message: JSON.stringify(thrown ?? undefined) ?? 'unknown error' };
+  } catch {
+    // The tool has run, so even a value without JSON must be stored.
+    return { name: '', message: 'unknown error' };
   }
 }
 

@@ -134,6 +134,25 @@ describe('a takeover', () => {
     await expectStored(app, page);
   });
 
+  it.each([
+    ['an object', { code: 'NO_ROWS', message: 'no such order' }],
+    ['an object without a prototype', Object.assign(Object.create(null) as object, { code: 'NO_ROWS' })],
+    ['a string', 'no such order'],
+    ['an error with its own text', Object.assign(new Error('failed'), { toString: () => 'no such order' })],
+  ])('sends the same text for a tool that has thrown %s', async (_, thrown) => {
+    const app = start();
+    const broken = tool({ inputSchema: z.object({}), execute: vi.fn().mockRejectedValue(thrown) });
+    const shutDown = app.worker({ tools: { broken } });
+    const sent = app.page().sendMessage({ text: 'One @broken | Two ... three' });
+    await until(() => expect(app.prompts).toHaveLength(2));
+    await shutDown();
+    app.open();
+    app.worker({ tools: { broken } });
+    await sent;
+    expect(JSON.stringify(app.prompts[1])).toMatch(/no such order|NO_ROWS/);
+    expect(app.prompts[2]).toEqual(app.prompts[1]);
+  });
+
   it('during a tool repeats neither the model call nor the other tool, and counts the earlier steps', async () => {
     const app = start();
     const shutDown = app.worker({ stopWhen: isStepCount(2) });
