@@ -6,7 +6,8 @@ import pydantic_ai as ai
 import pytest
 from agentstate import AsyncClient
 from agentstate_pydantic_ai import AgentStateConversationStore, run_agent
-from pydantic_ai.exceptions import ModelRequestRejectedError
+from pydantic_ai.exceptions import ModelAuthenticationError, ModelOverloadedError, ModelRequestRejectedError
+from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.function import DeltaToolCall, FunctionModel
 from retries import CALL, IN_ALL_MODES, PAID, RESULT, Refund
 
@@ -54,6 +55,40 @@ async def test_a_later_message_needs_no_retry(client, error, kept):
     refund = Refund(error)
     async with refund.serving(client, handler_of(refund, client)):
         await refund.send("refund")
+        assert (await refund.send("next")).output == "Hello."
+    assert await history_of(refund, client) == [*kept, "next", "Hello."]
+
+
+def denial():
+    return ModelAuthenticationError("script", "the key is invalid")
+
+
+@pytest.mark.parametrize(
+    ("errors", "attempts", "kept"),
+    [
+        ([rejection(), rejection(), rejection()], 1, []),
+        ([denial(), denial(), rejection()], 1, []),
+        ([denial(), denial(), denial()], 1, ["refund", CALL, RESULT]),
+        ([rejection(), rejection(), ModelOverloadedError("script", "busy")], 2, ["refund", CALL, RESULT]),
+    ],
+)
+async def test_the_rejections_of_fallback_models_count_like_that_of_one_model(client, errors, attempts, kept):
+    def failing(error):
+        async def stream(messages, info):
+            history = plain(messages)
+            if history[-1] == RESULT:
+                raise error
+            yield {0: DeltaToolCall("pay", "{}")} if history[-1] == "refund" else "Hello."
+
+        return FunctionModel(stream_function=stream)
+
+    refund = Refund()
+    first, *others = map(failing, errors)
+    model = FallbackModel(first, FallbackModel(*others), fallback_on=(Exception,))
+    handler = run_agent(ai.Agent(model, tools=[refund.pay]), AgentStateConversationStore(client, refund.namespace))
+    async with refund.serving(client, handler, attempts=2):
+        failed = await refund.send("refund")
+        assert (failed.status, failed.attempts) == ("failed", attempts)
         assert (await refund.send("next")).output == "Hello."
     assert await history_of(refund, client) == [*kept, "next", "Hello."]
 

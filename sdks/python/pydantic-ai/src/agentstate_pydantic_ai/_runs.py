@@ -11,7 +11,13 @@ from pydantic import TypeAdapter, ValidationError
 from pydantic_ai import UserContent
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.durable_exec import is_non_retryable
-from pydantic_ai.exceptions import ModelAuthenticationError, ModelNotFoundError, ModelRequestRejectedError, RunCancelled
+from pydantic_ai.exceptions import (
+    FallbackExceptionGroup,
+    ModelAuthenticationError,
+    ModelNotFoundError,
+    ModelRequestRejectedError,
+    RunCancelled,
+)
 
 from ._attempt import Attempt
 from ._store import AgentStateConversationStore
@@ -57,17 +63,31 @@ def run_agent(
                 if run.is_stopped and run.parent is None and (cancelled := RunCancelled.from_cancellation(error)):
                     await attempt.save_stopped(cancelled)
                 raise
-            except ModelRequestRejectedError as error:
-                # The provider would also reject all later runs with these messages.
-                if not isinstance(error, ModelAuthenticationError | ModelNotFoundError):
-                    await attempt.abandon()
-                raise RunFailed(f"the provider rejected the request: {error}") from error
             except Exception as error:
+                if rejections := _final_rejections(error):
+                    # The provider would also reject all later runs with these messages.
+                    if not all(isinstance(one, ModelAuthenticationError | ModelNotFoundError) for one in rejections):
+                        await attempt.abandon()
+                    reasons = "; ".join(map(str, rejections))
+                    raise RunFailed(f"the provider rejected the request: {reasons}") from error
                 if is_non_retryable(error) or type(error) is RunCancelled:
                     raise RunFailed(f"{type(error).__name__}: {error}") from error
                 raise
 
     return handle
+
+
+def _final_rejections(error: Exception) -> list[Exception]:
+    """Returns the rejections in an error, or none if one model of a ``FallbackModel`` may succeed later."""
+    errors = _errors_in(error)
+    rejections: list[Exception] = [one for one in errors if isinstance(one, ModelRequestRejectedError)]
+    return rejections if all(one in rejections or is_non_retryable(one) for one in errors) else []
+
+
+def _errors_in(error: Exception) -> list[Exception]:
+    if not isinstance(error, FallbackExceptionGroup):
+        return [error]
+    return [one for member in error.exceptions for one in _errors_in(member)]
 
 
 async def _value(option: Any, run: AsyncRunContext) -> Any:
