@@ -29,7 +29,13 @@ describe('the session log', () => {
     client = new Client(url);
   });
   beforeEach(() => void (objects = client.namespace(`sessions-${namespaces++}`)));
-  afterAll(() => scratch.clear());
+  const stop = new AbortController();
+  let serving: Promise<void> | undefined;
+  afterAll(async () => {
+    stop.abort();
+    await serving;
+    await scratch.clear();
+  });
 
   const open = (ttlMinutes?: number, through = client): SessionLogs =>
     new SessionLogs(through, objects.name, { framework: 'test', ttlMinutes });
@@ -154,6 +160,34 @@ describe('the session log', () => {
     await append(open(), 'a/', { keep: 0 });
     expect(await found('leak')).toEqual([]);
     expect((await listSessions(client, objects.name))[0]).toMatchObject({ size: 0, lastMessage: undefined });
+  });
+
+  test('a session is waiting while its run waits for an answer', async () => {
+    const runs = client.runs(objects.name);
+    const listed = async (options: ListSessionsOptions): Promise<string[]> =>
+      (await listSessions(client, objects.name, options)).map((one) => `${one.prefix} ${one.status}`);
+    const messages = [{ role: 'user', text: 'kettle' }];
+    const names = { 'a/': 'a', 'chat/b/': 'b', 'other/a/': 'a', 'sleeps/': 'sleeps' };
+    for (const [prefix, name] of Object.entries(names))
+      await append(open(), prefix, { text: '[]', name, owner: 'ada', messages });
+    serving = runs.serve((run) => (run.thread === 'sleeps' ? run.sleep('day', 86_400) : run.ask('ok')), {
+      signal: stop.signal,
+    });
+    for (const id of ['sleeps', 'a', 'b', 'without-session']) await runs.send(id, null, { id });
+    for (const id of ['a', 'b', 'without-session']) await runs.wait(id);
+    const [waiting, idle] = [
+      ['chat/b/ waiting', 'a/ waiting'],
+      ['sleeps/ idle', 'other/a/ idle'],
+    ];
+    expect(await listed({})).toEqual([...idle, ...waiting]);
+    for (const options of [{}, { owner: 'ada' }, { words: 'kettle' }]) {
+      expect(await listed({ ...options, status: 'waiting' })).toEqual(waiting);
+      expect(await listed({ ...options, status: 'idle' })).toEqual(idle);
+    }
+    expect(await listed({ owner: 'bob', status: 'waiting' })).toEqual([]);
+    await runs.answer('a', 'ok', true);
+    await runs.terminate('b');
+    expect(await listed({ status: 'waiting' })).toEqual([]);
   });
 
   test('the sessions of an owner are listed and searched in pages', async () => {

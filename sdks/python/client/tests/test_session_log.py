@@ -18,7 +18,7 @@ from uuid import uuid4
 
 import httpx2
 import pytest
-from agentstate import AsyncClient, Client, Namespace, StorageFullError
+from agentstate import AsyncClient, AsyncRunContext, Client, Namespace, StorageFullError
 from agentstate.session_log import Message, SessionLog, SessionLogs, label_session, list_sessions, search_sessions
 from interference import busy_default_executor, slow_network
 from nodes import ROOT, until
@@ -224,6 +224,36 @@ async def test_sessions_are_listed_and_searched(sessions: Sessions) -> None:
     await append(logs, "a/", None, keep=0)
     assert await found("leak") == []
     assert (await list_sessions(sessions.client, sessions.objects.name))[0][5:9] == (0, 0, "ada", None)
+
+
+@in_loop
+async def test_a_session_is_waiting_while_its_run_waits_for_an_answer(sessions: Sessions) -> None:
+    async def listed(**options: Any) -> list[str]:
+        found = await list_sessions(sessions.client, sessions.objects.name, **options)
+        return [f"{one.prefix} {one.status}" for one in found]
+
+    async def handle(run: AsyncRunContext) -> None:
+        await (run.sleep("day", 86_400) if run.thread == "sleeps" else run.ask("ok"))
+
+    for prefix, name in {"a/": "a", "chat/b/": "b", "other/a/": "a", "sleeps/": "sleeps"}.items():
+        await append(sessions.logs(), prefix, "[]", name=name, owner="ada", messages=[Message("user", "kettle")])
+    async with AsyncClient(sessions.url) as client:
+        runs = client.runs(sessions.objects.name)
+        worker = asyncio.create_task(runs.serve(handle))
+        for id in ("sleeps", "a", "b", "without-session"):
+            await runs.send(id, None, id=id)
+        for id in ("a", "b", "without-session"):
+            await runs.wait(id)
+        waiting, idle = ["chat/b/ waiting", "a/ waiting"], ["sleeps/ idle", "other/a/ idle"]
+        assert await listed() == idle + waiting
+        for options in ({}, {"owner": "ada"}, {"words": "kettle"}):
+            assert [await listed(status=one, **options) for one in ("waiting", "idle")] == [waiting, idle]
+        assert await listed(owner="bob", status="waiting") == []
+        await runs.answer("a", "ok", True)
+        await runs.terminate("b")
+        assert await listed(status="waiting") == []
+        worker.cancel()
+        await asyncio.wait([worker])
 
 
 @in_loop

@@ -43,7 +43,8 @@ async def test_the_first_list_adds_earlier_threads(either: Client | AsyncClient,
     assert (await saver.abackfill_threads(), client.count(ns)) == (0, objects + 3)
     requests: list[httpx2.Request] = []
     later = interleaved(ns, requests.append)
-    assert (ids(later), len(requests), ids(later), len(requests)) == (ids(later), 3, ids(later), 4)
+    # Each list also reads the queue of the failed thread.
+    assert (ids(later), len(requests), ids(later), len(requests)) == (ids(later), 4, ids(later), 6)
 
 
 def test_lists_use_the_time_of_the_last_write(client: Client, ns: str, saver: AgentStateSaver) -> None:

@@ -19,7 +19,7 @@ from langgraph.func import entrypoint, task
 from langgraph.graph import START, MessagesState, StateGraph
 from langgraph.prebuilt import ToolNode
 from langgraph.types import RetryPolicy, TimeoutPolicy, interrupt
-from serving import HELLO, WITH_CLIENTS, approve, chain, finish, until, working
+from serving import HELLO, WITH_CLIENTS, approve, chain, fails_once, finish, until, working
 from waiting_tools import IN_BOTH_MODES, TIMEOUT_SECONDS
 
 ONLY_ASYNC = pytest.mark.parametrize("either", ["AsyncClient"], indirect=True)
@@ -227,3 +227,28 @@ async def test_plain_nodes_that_wait_leave_the_default_executor_to_others(either
         waiting = [await runs.wait((await runs.send(thread, HELLO)).id, timeout_seconds=60) for thread in "abc"]
         assert (await asyncio.to_thread(threading.current_thread)).name == "own_0"
         assert [(await approve(runs, run)).status for run in waiting] == ["done"] * 3
+
+
+@ONLY_ASYNC
+@pytest.mark.parametrize("stay", [120, 0])
+@pytest.mark.parametrize("has_failed", [False, True])
+async def test_a_thread_is_listed_as_waiting_while_a_node_asks(either, ns, stay, has_failed):
+    fail = fails_once() if has_failed else lambda: None
+
+    async def refund(_):
+        fail()
+        await current_run().ask("approve")
+
+    async def statuses(**conditions):
+        return [one.status for one in await saver.alist_threads(**conditions)]
+
+    saver = AgentStateSaver(either, ns)
+    handler = run_graph(chain(refund).compile(saver), {"metadata": {"user": "ada"}})
+    async with working(either, ns, handler, suspend_after_seconds=stay) as (runs, _):
+        run = await runs.wait((await runs.send("t", HELLO)).id)
+        assert await statuses() == await statuses(status="waiting", metadata={"user": "ada"}) == ["waiting"]
+        assert [match.thread.status for match in await saver.asearch_threads("hello")] == ["waiting"]
+        assert await statuses(status="waiting", metadata={"user": "bob"}) == []
+        assert await statuses(status="unfinished") == await statuses(status="failed") == []
+        await runs.terminate(run.thread)
+        assert await statuses(status="waiting") == []

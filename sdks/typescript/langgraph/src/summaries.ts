@@ -20,8 +20,8 @@ const ROLES = new Map([
 const REMOVE_ALL = '__remove_all__';
 
 /**
- * `waiting`: a node has called `interrupt`. `failed`: a node has thrown an error. `unfinished`: nodes are running, or their
- * run was aborted or has died. `idle`: all other threads.
+ * `waiting`: a node has called `interrupt`, or waits in `ask`. `failed`: a node has thrown an error. `unfinished`: nodes are
+ * running, or their run was aborted or has died. `idle`: all other threads.
  */
 export type ThreadStatus = 'idle' | 'unfinished' | 'waiting' | 'failed';
 export type ThreadMetadata = Readonly<Record<string, string | number | boolean>>;

@@ -1,5 +1,6 @@
 // Lists and searches the threads of a namespace.
 import type { Query, StoredObject } from '@agentstate/client';
+import { waitingThreads } from '@agentstate/client/session-log';
 import { activeAt, BACKFILLED, checkFormat, CHECKPOINT, type HeadBody, THREAD } from './heads.js';
 import { headId } from './ids.js';
 import { wellFormed } from './json.js';
@@ -18,6 +19,10 @@ const MAX_RESULTS = 1_000;
 /** A short list can have to skip many heads: backfilled ones and, in the past, those with later writes. */
 const PAGE_THREADS = 100;
 const HITS_PER_THREAD = 5;
+/** The stored statuses of a thread whose node waits in `ask`: it has no result yet, and may have failed before. */
+const ASKING: readonly ThreadStatus[] = ['unfinished', 'failed'];
+
+type Scan = AsyncIterable<{ readonly items: readonly StoredObject[] }>;
 
 /** The state of a thread after its last write. */
 export interface ThreadSummary {
@@ -75,50 +80,69 @@ export async function listThreads(
         { ...query, tags: BACKFILLED },
         { pageSize: MAX_RESULTS, ...LATEST },
       );
-      return await firstThreads([past, backfilled], options, limit);
+      return await firstThreads(objects, [past, backfilled.pages()], options, limit);
     } catch (error) {
       if (!hasCode(error, 'compacted')) throw error;
     }
   }
-  const heads = objects.namespace.query(query, {
-    pageSize: activeBefore ? MAX_RESULTS : pageSize,
-    ...LATEST,
-  });
-  return firstThreads([heads], options, limit);
+  const asking = options.status === 'waiting' ? ASKING.map((status) => queryFor({ ...options, status })) : [];
+  const page = { pageSize: activeBefore ? MAX_RESULTS : pageSize, ...LATEST };
+  const scans = [query, ...asking].map((one) => objects.namespace.query(one, page).pages());
+  return firstThreads(objects, scans, options, limit);
 }
 
 async function* unchangedSince(
   objects: ThreadObjects,
   query: Query,
   page: { readonly at: Date; readonly pageSize: number },
-): AsyncGenerator<StoredObject> {
+): Scan {
   for await (const { items } of objects.namespace
     .query({ ...query, fields: [] }, { ...page, ...LATEST })
     .pages()) {
     const heads = await objects.get(items.map(({ id }) => id));
-    for (const [at, head] of heads.entries())
-      if (head && head.commit_seq === items[at]?.commit_seq && !head.tags['backfilled']) yield head;
+    yield {
+      items: heads.flatMap((head, at) =>
+        head && head.commit_seq === items[at]?.commit_seq && !head.tags['backfilled'] ? head : [],
+      ),
+    };
   }
 }
 
 /** A backfilled head is newer than its thread's last write, so more recent threads can follow it in a scan. */
 async function firstThreads(
-  scans: readonly AsyncIterable<StoredObject>[],
-  { activeAfter, activeBefore }: ListThreadsOptions,
+  objects: ThreadObjects,
+  scans: readonly Scan[],
+  { status, activeAfter, activeBefore }: ListThreadsOptions,
   limit: number,
 ): Promise<ThreadSummary[]> {
   const [after, before] = [activeAfter?.getTime() ?? -Infinity, activeBefore?.getTime() ?? Infinity];
   const threads: ThreadSummary[] = [];
-  for (const heads of scans)
-    for await (const head of heads) {
-      const thread = summaryOf(head);
-      const time = thread.updatedAt.getTime();
-      if ((head.body as HeadBody).checkpoint_id && time > after && time < before)
+  // A thread whose status changes can be in two scans.
+  const listed = new Set<string>();
+  for (const scan of scans)
+    for await (const { items } of scan) {
+      const summaries = items.map(summaryOf).filter((_, at) => (items[at]?.body as HeadBody).checkpoint_id);
+      for (const thread of await withStatusOfRuns(objects, summaries)) {
+        const time = thread.updatedAt.getTime();
+        const isWanted = time > after && time < before && (status ?? thread.status) === thread.status;
+        if (!isWanted || listed.has(thread.threadId)) continue;
+        listed.add(thread.threadId);
         threads.splice(threads.findLastIndex((one) => one.updatedAt.getTime() >= time) + 1, 0, thread);
-      threads.splice(limit);
-      if (Date.parse(head.ts) <= (threads[limit - 1]?.updatedAt.getTime() ?? after)) break;
+        threads.splice(limit);
+      }
+      const last = items.at(-1);
+      if (last && Date.parse(last.ts) <= (threads[limit - 1]?.updatedAt.getTime() ?? after)) break;
     }
   return threads;
+}
+
+async function withStatusOfRuns(
+  { namespace }: ThreadObjects,
+  threads: readonly ThreadSummary[],
+): Promise<ThreadSummary[]> {
+  const ids = threads.flatMap(({ threadId, status }) => (ASKING.includes(status) ? threadId : []));
+  const waiting = await waitingThreads(namespace, ids);
+  return threads.map((thread) => (waiting.has(thread.threadId) ? { ...thread, status: 'waiting' } : thread));
 }
 
 function queryFor({ status, metadata = {} }: ListThreadsOptions): Query {
@@ -158,7 +182,12 @@ export async function searchThreads(
       const text = firstIn(known.get(id), own);
       if (text) matches.push({ thread: summaryOf(head), text });
     }
-    if (matches.length === limit || hits < wanted || wanted === MAX_RESULTS) return matches;
+    if (matches.length < limit && hits >= wanted && wanted < MAX_RESULTS) continue;
+    const threads = await withStatusOfRuns(
+      objects,
+      matches.map(({ thread }) => thread),
+    );
+    return matches.map(({ text }, at) => ({ thread: threads[at] as ThreadSummary, text }));
   }
 }
 

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { currentRun, type RunContext, type Runs } from '@agentstate/client';
-import { type AgentStateSaver, type Graph, runGraph } from '@agentstate/langgraph';
+import { type AgentStateSaver, type Graph, type ListThreadsOptions, runGraph } from '@agentstate/langgraph';
 import { AIMessage } from '@langchain/core/messages';
 import { DynamicStructuredTool, tool } from '@langchain/core/tools';
 import {
@@ -21,6 +21,7 @@ import {
   approve,
   type Builder,
   chain,
+  failsOnce,
   finish,
   HELLO,
   nested,
@@ -231,4 +232,26 @@ it('the timeout of a task costs no attempt, and its question stays open', async 
   const run = await waiting(runs);
   await until(() => body.mock.calls.length > 1);
   expect(await approve(runs, run)).toMatchObject({ error: null, output: 'true', attempts: 1 });
+});
+
+it.each([
+  [120, false],
+  [0, false],
+  [120, true],
+])('a thread is listed as waiting while a node asks (stay %i s, failure %s)', async (stay, hasFailed) => {
+  const { saver } = emptySaver();
+  const statuses = async (options?: ListThreadsOptions): Promise<string[]> =>
+    (await saver.listThreads(options)).map(({ status }) => status);
+  const fail = hasFailed ? failsOnce() : () => undefined;
+  const graph = chain(nodeOf(() => (fail(), ask()))).compile({ checkpointer: saver });
+  const handler = runGraph(graph, { metadata: { user: 'ada' } });
+  const { runs } = work(saver.namespace, handler, { suspendAfterSeconds: stay });
+  await runs.wait((await runs.send('t', HELLO)).id);
+  expect(await statuses()).toEqual(['waiting']);
+  expect(await statuses({ status: 'waiting', metadata: { user: 'ada' } })).toEqual(['waiting']);
+  expect(await saver.searchThreads('hello')).toMatchObject([{ thread: { status: 'waiting' } }]);
+  expect(await statuses({ status: 'waiting', metadata: { user: 'bob' } })).toEqual([]);
+  for (const status of ['unfinished', 'failed'] as const) expect(await statuses({ status })).toEqual([]);
+  await runs.terminate('t');
+  expect(await statuses({ status: 'waiting' })).toEqual([]);
 });

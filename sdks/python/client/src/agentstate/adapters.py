@@ -18,6 +18,7 @@ from ._concurrency.write_order import Turn, WriteOrder
 from ._frameworks.namespace_scope import NamespaceScope
 from ._frameworks.sections import Section, SectionTimeoutError
 from ._frameworks.turn_saver import TurnSaver
+from ._frameworks.waiting_threads import waiting_threads
 from ._frameworks.wrappers import wrap_in_sections
 from ._input.unicode import well_formed_json
 from ._retries.attempts import is_transient
@@ -44,6 +45,7 @@ __all__ = [
     "WriteOrder",
     "Writer",
     "exempt_waiting_threads",
+    "waiting_threads",
     "wrap_in_sections",
 ]
 

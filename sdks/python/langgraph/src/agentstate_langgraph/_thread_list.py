@@ -9,6 +9,7 @@ from datetime import datetime, timezone
 from typing import Any, Literal, NamedTuple, cast, get_args
 
 from agentstate import CompactedError, StoredObject
+from agentstate.adapters import waiting_threads
 
 from ._connection import Connection, result
 from ._expiry import time_of
@@ -23,6 +24,8 @@ _FIRST_PAGE_THREADS = 100
 # The most results that the server returns. One thread can have many of them.
 _MAX_HITS = 1_000
 _HITS_PER_THREAD = 5
+# The stored statuses of a thread whose node waits in `ask`: it has no result yet, and may have failed before.
+_ASKING: tuple[ThreadStatus, ...] = ("unfinished", "failed")
 _MARK = re.compile("</?mark>")
 
 
@@ -38,8 +41,8 @@ class ThreadSummary(NamedTuple):
 
     thread_id: str
     status: ThreadStatus
-    """``waiting``: a node has called ``interrupt``. ``failed``: a node has raised an error. ``unfinished``: nodes
-    are running, or their run was cancelled or has died. ``idle``: all others."""
+    """``waiting``: a node has called ``interrupt``, or waits in ``ask``. ``failed``: a node has raised an error.
+    ``unfinished``: nodes are running, or their run was cancelled or has died. ``idle``: all others."""
     updated_at: datetime
     expires_at: datetime | None
     steps: int
@@ -73,8 +76,12 @@ async def list_threads(
     threads: list[ThreadSummary] = []
 
     async def take(summaries: Sequence[StoredObject]) -> bool:
-        for thread in (_summary_of(one) for one in summaries if "checkpoint_id" in one.body):
-            if not (after and thread.updated_at <= after) and not (before and thread.updated_at >= before):
+        stored = [_summary_of(one) for one in summaries if "checkpoint_id" in one.body]
+        # A thread whose status changes can be in two scans.
+        listed = {thread.thread_id for thread in threads}
+        for thread in await _with_status_of_runs(connection, stored):
+            is_outside = (after and thread.updated_at <= after) or (before and thread.updated_at >= before)
+            if not is_outside and status in (None, thread.status) and thread.thread_id not in listed:
                 threads.append(thread)
         # A backfilled summary is newer than its thread's last write, so later pages can have more recent threads.
         threads[:] = sorted(threads, key=lambda thread: thread.updated_at, reverse=True)[:limit]
@@ -96,7 +103,14 @@ async def list_threads(
             return threads
         threads.clear()
     await connection.scan(query, page, take)
+    for asking in _ASKING if status == "waiting" else ():
+        await connection.scan(_query_for(asking, metadata or {}), _FIRST_PAGE_THREADS, take)
     return threads
+
+
+async def _with_status_of_runs(connection: Connection, threads: Sequence[ThreadSummary]) -> list[ThreadSummary]:
+    waiting = await waiting_threads(connection.get, (one.thread_id for one in threads if one.status in _ASKING))
+    return [one._replace(status="waiting") if one.thread_id in waiting else one for one in threads]
 
 
 def _query_for(status: ThreadStatus | None, metadata: Mapping[str, Scalar]) -> dict[str, Any]:
@@ -133,7 +147,8 @@ async def search_threads(
             if current := [one for one in passages[id] if (text := texts[id]) is None or one in text]:
                 matches.append(ThreadMatch(_summary_of(summary), current[0]))
         if len(matches) == limit or hits < wanted or wanted == _MAX_HITS:
-            return matches
+            threads = await _with_status_of_runs(connection, [match.thread for match in matches])
+            return [ThreadMatch(thread, match.text) for thread, match in zip(threads, matches, strict=True)]
         wanted = min(wanted * _HITS_PER_THREAD, _MAX_HITS)
 
 

@@ -126,9 +126,13 @@ export const MAX_TIMER_MS = 2 ** 31 - 1;
 /** Whether a name stands for all namespaces that begin with the text before its `*`. */
 export const isPattern = (name: string): boolean => String(name).endsWith('*');
 
-export function checkedName(kind: string, name: unknown): string {
+export function isName(name: unknown): name is string {
   const isText = typeof name === 'string' && /^[^\p{Cc}\p{Surrogate}]+$/u.test(name);
-  if (isText && new TextEncoder().encode(name).length <= NAME_BYTES) return name;
+  return isText && new TextEncoder().encode(name).length <= NAME_BYTES;
+}
+
+export function checkedName(kind: string, name: unknown): string {
+  if (isName(name)) return name;
   throw new ConfigurationError(
     `${JSON.stringify(name)} is not a valid ${kind}; use a string of 1 to ${NAME_BYTES} bytes without control characters`,
   );

@@ -18,3 +18,4 @@ export { LATEST } from './objects.js';
 export { type Message, refuseOddNumber, segment, type SessionStatus, textOf } from './texts.js';
 export { UnsettledWrites } from './unsettled-writes.js';
 export { endRuns } from './end-runs.js';
+export { waitingThreads } from './waiting-threads.js';

@@ -1,10 +1,12 @@
 // Lists and searches the sessions of a namespace.
 import type { Client } from '../client.js';
+import type { Namespace } from '../namespace.js';
 import type { StoredObject } from '../objects.js';
 import type { SearchHit } from '../search.js';
 import { checkFormat, CHUNK, HEAD, type HeadBody, OWNER } from './log.js';
 import { LATEST, MAX_RESULTS } from './objects.js';
 import { type Message, segment, type SessionStatus } from './texts.js';
+import { allWaitingThreads, waitingThreads } from './waiting-threads.js';
 
 const HITS_PER_SESSION = 5;
 /** A short list can have to read many backfilled heads. */
@@ -56,7 +58,7 @@ export interface ListSessionsOptions {
   readonly words?: string | undefined;
   /** It follows the session with this `cursor`, which is the last one of the previous page. */
   readonly cursor?: string | undefined;
-  /** The status after its last write. */
+  /** Its status. */
   readonly status?: SessionStatus;
   /** Its last write is later than this time. */
   readonly activeAfter?: Date;
@@ -99,16 +101,51 @@ export async function listSessions(
       add(session);
     return sessions;
   }
-  const tags = { ...ownerTagOf(options), ...(status && { status }) };
+  const objects = client.namespace(namespace);
+  const ofOwner = ownerTagOf(options);
+  // A head lacks the tag while its run waits. An owner has few sessions to read, and a namespace has few waiting runs.
+  const readsAllOfOwner = status === 'waiting' && OWNER in ofOwner;
+  const tags = { ...ofOwner, ...(status && !readsAllOfOwner && { status }) };
   const query = { type: HEAD, order: '-commit_seq', tags } as const;
   const pageSize =
     activeBefore || cursor ? MAX_RESULTS : Math.min(Math.max(limit + 1, PAGE_HEADS), MAX_RESULTS);
-  for await (const head of client.namespace(namespace).query(query, { pageSize, ...LATEST })) {
-    add(summaryOf(head));
+  for await (const { items } of objects.query(query, { pageSize, ...LATEST }).pages()) {
+    (await withStatusOfRuns(objects, items.map(summaryOf))).forEach(add);
     // A backfilled head is newer than its session's last write, so more recent sessions can follow it.
-    if (Date.parse(head.ts) < (sessions[limit - 1]?.updatedAt.getTime() ?? after)) break;
+    const last = items.at(-1);
+    if (last && Date.parse(last.ts) < (sessions[limit - 1]?.updatedAt.getTime() ?? after)) break;
+  }
+  if (status === 'waiting' && !readsAllOfOwner) {
+    const listed = new Set(sessions.map(({ prefix }) => prefix));
+    for (const session of await sessionsOfWaitingRuns(objects)) if (!listed.has(session.prefix)) add(session);
   }
   return sessions;
+}
+
+/** The adapters that serve runs store the session of a thread under one of these prefixes. */
+const prefixesOf = (thread: string): string[] => [`${segment(thread)}/`, `chat/${segment(thread)}/`];
+
+async function withStatusOfRuns(
+  objects: Namespace,
+  sessions: readonly SessionSummary[],
+): Promise<SessionSummary[]> {
+  const mayWait = (one: SessionSummary): boolean =>
+    one.status !== 'waiting' && prefixesOf(one.sessionId).includes(one.prefix);
+  const waiting = await waitingThreads(
+    objects,
+    sessions.filter(mayWait).map(({ sessionId }) => sessionId),
+  );
+  return sessions.map((one) =>
+    waiting.has(one.sessionId) && mayWait(one) ? { ...one, status: 'waiting' } : one,
+  );
+}
+
+async function sessionsOfWaitingRuns(objects: Namespace): Promise<SessionSummary[]> {
+  const ids = (await allWaitingThreads(objects)).flatMap(prefixesOf).map((prefix) => `${prefix}head`);
+  const heads = ids.length > 0 ? await objects.getMany(ids, LATEST) : [];
+  return heads.flatMap((head) =>
+    head?.type === HEAD ? { ...summaryOf(head), status: 'waiting' as const } : [],
+  );
 }
 
 /** Returns up to `limit` sessions (default 10) whose messages best match the words, the best first. */
@@ -145,8 +182,13 @@ export async function searchSessions(
       const isCurrent = !generation || (head.body.generation === generation && index < head.body.length);
       if (isCurrent && !matches.has(id)) matches.set(id, { session: summaryOf(head), text });
     }
-    if (matches.size >= limit || hits.length < wanted || wanted === MAX_RESULTS)
-      return [...matches.values()].slice(0, limit);
+    if (matches.size < limit && hits.length >= wanted && wanted < MAX_RESULTS) continue;
+    const best = [...matches.values()].slice(0, limit);
+    const sessions = await withStatusOfRuns(
+      objects,
+      best.map(({ session }) => session),
+    );
+    return best.map(({ text }, at) => ({ session: sessions[at] as SessionSummary, text }));
   }
 }
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import html
 import json
 import re
+from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple, cast, get_args
 
+from .._frameworks.waiting_threads import waiting_threads
 from ..async_client import AsyncClient
 from ..client import Client
 from ..models import Filter, Query, StoredObject
@@ -101,16 +103,45 @@ async def list_sessions(
         for match in await search_sessions(client, namespace, words, owner=owner, limit=_MAX_HITS):
             add(match.session)
         return sessions
-    tags = {**_owner_tag(owner), **({"status": status} if status else {})}
+    objects = Objects(client, namespace)
+    # A head lacks the tag while its run waits. An owner has few sessions to read, and a namespace has few waiting runs.
+    reads_all_of_owner = status == "waiting" and owner is not None
+    tags = {**_owner_tag(owner), **({"status": status} if status and not reads_all_of_owner else {})}
     query: Query = {"type": HEAD, "order": "-commit_seq", "tags": tags}
     page_size = _MAX_HITS if active_before or cursor else max(limit + 1, _PAGE_HEADS)
-    async for head in Objects(client, namespace).scan(query, page_size):
-        add(_summary_of(head))
+    async for heads in objects.pages(query, page_size):
+        for session in await _with_status_of_runs(objects, [_summary_of(head) for head in heads]):
+            add(session)
         # A backfilled head is newer than its session's last write, so more recent sessions can follow it.
         floor = sessions[-1].updated_at if len(sessions) == limit else active_after
-        if floor and time_of(head.ts) < floor:
+        if floor and heads and time_of(heads[-1].ts) < floor:
             break
+    if status == "waiting" and not reads_all_of_owner:
+        listed = {session.prefix for session in sessions}
+        for session in await _sessions_of_waiting_runs(objects):
+            if session.prefix not in listed:
+                add(session)
     return sessions
+
+
+def _prefixes_of(thread: str) -> tuple[str, ...]:
+    """The adapters that serve runs store the session of a thread under one of these prefixes."""
+    return f"{segment(thread)}/", f"chat/{segment(thread)}/"
+
+
+async def _with_status_of_runs(objects: Objects, sessions: Sequence[SessionSummary]) -> list[SessionSummary]:
+    def may_wait(session: SessionSummary) -> bool:
+        return session.status != "waiting" and session.prefix in _prefixes_of(session.session_id)
+
+    waiting = await waiting_threads(objects.get, (one.session_id for one in sessions if may_wait(one)))
+    return [one._replace(status="waiting") if one.session_id in waiting and may_wait(one) else one for one in sessions]
+
+
+async def _sessions_of_waiting_runs(objects: Objects) -> list[SessionSummary]:
+    runs = await objects.query({"type": "runs.run", "tags": {"status": "waiting"}, "fields": []})
+    ids = [f"{prefix}head" for run in runs for prefix in _prefixes_of(run.tags["thread"])]
+    heads = await objects.get(ids) if ids else []
+    return [_summary_of(head)._replace(status="waiting") for head in heads if head and head.type == HEAD]
 
 
 async def search_sessions(
@@ -131,7 +162,9 @@ async def search_sessions(
             if id[2] is None or (head.body["generation"] == id[2] and int(id[3]) < head.body["length"]):
                 matches.setdefault(head.id, SessionMatch(_summary_of(head), text))
         if len(matches) >= limit or len(hits) < wanted or wanted == _MAX_HITS:
-            return list(matches.values())[:limit]
+            best = list(matches.values())[:limit]
+            sessions = await _with_status_of_runs(objects, [match.session for match in best])
+            return [SessionMatch(session, match.text) for session, match in zip(sessions, best, strict=True)]
 
 
 async def _search(objects: Objects, words: str, filter: Filter, limit: int) -> list[SearchHit]:

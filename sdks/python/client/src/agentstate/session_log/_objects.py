@@ -42,11 +42,16 @@ class Objects:
 
     async def scan(self, query: Query, page_size: int = _MAX_PAGE_SIZE) -> AsyncIterator[StoredObject]:
         """Yields the results of a query, and fetches each page when it is needed."""
+        async for page in self.pages(query, page_size):
+            for stored in page:
+                yield stored
+
+    async def pages(self, query: Query, page_size: int = _MAX_PAGE_SIZE) -> AsyncIterator[Sequence[StoredObject]]:
+        """Like ``scan``, but yields whole pages."""
         size, cursor = min(page_size, _MAX_PAGE_SIZE), None
         while True:
             page = await self._run(_calls.query_page(self.name, query, size, cursor, {}, None))
-            for stored in page.items:
-                yield stored
+            yield page.items
             if (cursor := page.next_cursor) is None:
                 return
 
