@@ -9,6 +9,7 @@ import {
   ProtocolError,
 } from './errors.js';
 import { encodedId, randomId } from './ids.js';
+import { leaseTimeMs } from './lease/clock.js';
 import { type Fence, fenceHeaders } from './lease/fence.js';
 import { Lease, type LeaseRecord, RENEWALS_PER_TTL } from './lease/lease.js';
 import type { LeaseOptions } from './lease/options.js';
@@ -441,7 +442,7 @@ export class Namespace<Body = unknown> {
     checkCharacters(key);
     const deadlineMs = performance.now() + waitMs;
     for (;;) {
-      const requestedMs = performance.now();
+      const requestedMs = leaseTimeMs();
       try {
         const body = { key, owner, ttl: ttlSeconds };
         let hasTimedOut = false;
@@ -475,7 +476,7 @@ export class Namespace<Body = unknown> {
     const lease = await this.lease(key, options);
     try {
       const result = await work(lease, this.fencedBy(lease));
-      lease.signal.throwIfAborted();
+      lease.throwIfLost();
       return result;
     } finally {
       await lease.release();
@@ -489,7 +490,7 @@ export class Namespace<Body = unknown> {
   async claim(options: ClaimOptions = {}): Promise<readonly Claimed<Body>[]> {
     const { filter, limit, waitMs = 0, ttlSeconds = 30, owner = randomId() } = options;
     if ('filter' in options) checkFilter(filter);
-    const requestedMs = performance.now();
+    const requestedMs = leaseTimeMs();
     const body = {
       owner,
       ttl: ttlSeconds,
@@ -512,7 +513,7 @@ export class Namespace<Body = unknown> {
 
   /** Holds a lease that began at an unknown moment of a wait. After a long one, it is renewed at once. @internal */
   claimedLease(record: LeaseRecord, ttlSeconds: number, requestedMs: number, limit?: RequestLimit): Lease {
-    const sinceMs = Math.max(requestedMs, performance.now() - (ttlSeconds * 1_000) / RENEWALS_PER_TTL);
+    const sinceMs = Math.max(requestedMs, leaseTimeMs() - (ttlSeconds * 1_000) / RENEWALS_PER_TTL);
     const requests = this.leaseRequests();
     const renew: typeof requests.renew = (lease, ttl, limits) => {
       const send = (): Promise<LeaseRecord> => requests.renew(lease, ttl, limits);
@@ -620,7 +621,7 @@ export class Namespace<Body = unknown> {
     ttl: number,
     signal: AbortSignal | undefined,
   ): Promise<Lease> {
-    const requestedMs = performance.now();
+    const requestedMs = leaseTimeMs();
     const record = await this.write<LeaseRecord>(
       'POST',
       '/lease/acquire',

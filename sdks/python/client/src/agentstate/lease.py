@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -35,6 +36,17 @@ _RETRY_SECONDS = 0.25
 _RENEWAL_PATIENCE = 0.25
 # Longest delay between two attempts to acquire a held lease, whose holder may release it early.
 _POLL_SECONDS = 1.0
+# Timers stand still while the machine is suspended, so a lease reads its clock at least this often.
+_LONGEST_WAIT_SECONDS = 5.0
+
+
+def lease_time() -> float:
+    """Like ``time.monotonic``, but includes the time in which the machine was suspended, as the server does."""
+    if sys.platform == "linux":
+        return time.clock_gettime(time.CLOCK_BOOTTIME)
+    if sys.platform == "darwin":
+        return time.clock_gettime(time.CLOCK_MONOTONIC)
+    return time.monotonic()
 
 
 class _Held:
@@ -68,20 +80,25 @@ class _Held:
 
     def until_renewal(self) -> float:
         """Returns the seconds until the next renewal."""
-        return max(0.0, min(self._next_renewal, self._expires) - time.monotonic())
+        return max(0.0, min(self._next_renewal, self._expires) - lease_time())
+
+    def until_check(self) -> float:
+        """Returns the seconds for which a timer may wait for the next renewal."""
+        return min(self.until_renewal(), _LONGEST_WAIT_SECONDS)
 
     def remaining(self) -> float:
         """Returns the seconds until the lease expires unless it is renewed."""
-        return self._expires - time.monotonic()
+        return self._expires - lease_time()
 
     def urgency(self) -> Urgency:
         """Returns the limits of a renewal. If the last one was slow, another endpoint may be no faster."""
-        return Urgency(max(self._ttl / _ATTEMPTS_PER_TTL, 2 * self._last_duration), self._expires)
+        attempt = max(self._ttl / _ATTEMPTS_PER_TTL, 2 * self._last_duration)
+        return Urgency(attempt, time.monotonic() + self.remaining())
 
     def renewed(self, record: LeaseRecord, sent: float) -> None:
         """Records a renewal. ``sent`` is the time at which its request was sent."""
         self.record = record
-        self._last_duration = time.monotonic() - sent
+        self._last_duration = lease_time() - sent
         self._expires = sent + self._ttl
         self._next_renewal = sent + self._ttl / _RENEWALS_PER_TTL
 
@@ -89,7 +106,7 @@ class _Held:
         """Records a failed renewal. Transient errors are retried until the lease expires; others lose the lease."""
         if isinstance(error, ApiError) and not is_transient(error):
             self.lost = error
-        self._next_renewal = time.monotonic() + _RETRY_SECONDS
+        self._next_renewal = lease_time() + _RETRY_SECONDS
 
     def expire(self) -> None:
         """Records that the lease expired before it was renewed."""
@@ -130,14 +147,25 @@ class _LeaseView:
     @property
     def is_held(self) -> bool:
         """Whether the lease is neither lost nor released. ``False`` in a forked child: its parent holds the lease."""
-        self._keep_renewing()
+        self._check()
         return self._held.lost is None and not self._held.is_released and not self._held.is_inherited
 
     def raise_if_lost(self) -> None:
         """Raises the reason if the lease is lost. Call it before each step of other work that depends on the lease."""
-        self._keep_renewing()
+        self._check()
         if self._held.lost is not None:
             raise self._held.lost
+
+    def _check(self) -> None:
+        """After a suspension, the timer of the renewals has not noticed the expiry yet."""
+        self._keep_renewing()
+        held = self._held
+        if held.lost is None and not held.is_released and not held.is_inherited and held.remaining() <= 0:
+            held.expire()
+
+    async def _renew_if_due(self) -> None:
+        if self._held.until_renewal() == 0:
+            await self._renew_once()
 
     def _keep_renewing(self) -> None:
         """Resumes renewals that have stopped. Those of a thread never do."""
@@ -151,7 +179,7 @@ class _LeaseView:
             try:
                 call = _calls.renew(self._ns, held.record, self._ttl)
                 async with held.around_renewal(held.remaining() * _RENEWAL_PATIENCE):
-                    sent = time.monotonic()
+                    sent = lease_time()
                     response = await result_of(self._transport.send(call.request._replace(urgency=held.urgency())))
                 held.renewed(call.parse(response), sent)
             except Exception as error:  # A token function can raise any error.
@@ -213,8 +241,8 @@ class Lease(_LeaseView):
 
     def _renew(self) -> None:
         held = self._held
-        while not self._released.wait(held.until_renewal()):
-            complete(self._renew_once())
+        while not self._released.wait(held.until_check()):
+            complete(self._renew_if_due())
             if held.lost is not None:
                 self._lost.set()
                 return
@@ -228,7 +256,7 @@ class _RunLease(Lease):
         super().__init__(transport, ns, held, ttl_seconds)
 
     def _start_renewals(self) -> None:
-        self._cancel = self._alarms.set(self._held.until_renewal(), self._renew)
+        self._cancel = self._alarms.set(self._held.until_check(), self._renew)
 
     def _stop_renewals(self) -> None:
         self._cancel()
@@ -236,7 +264,7 @@ class _RunLease(Lease):
     def _renew(self) -> None:
         if self._held.is_released:
             return
-        complete(self._renew_once())
+        complete(self._renew_if_due())
         if self._held.lost is None:
             self._start_renewals()
         else:
@@ -293,8 +321,8 @@ class AsyncLease(_LeaseView):
     async def _renew(self) -> None:
         held = self._held
         while not held.is_released:
-            await asyncio.sleep(held.until_renewal())
-            await self._renew_once()
+            await asyncio.sleep(held.until_check())
+            await self._renew_if_due()
             if held.lost is not None:
                 self._lost.set()
                 return
@@ -322,7 +350,7 @@ async def _acquire_again(
 
     The new fencing token also protects a claim: a frozen node that recovers releases the leases of abandoned claims.
     """
-    requested = time.monotonic()
+    requested = lease_time()
     call = _calls.acquire(ns, record.key, record.owner, {"ttl_seconds": ttl_seconds})
     return _Held(await result_of(transport.run(call)), ttl_seconds, requested)
 
@@ -330,16 +358,16 @@ async def _acquire_again(
 async def _acquire(transport: Transport | AsyncTransport, ns: str, key: str, options: LeaseOptions) -> _Held:
     """Raises ``LeaseHeldError`` if another client still holds the lease after the ``wait`` option's time."""
     owner = options.get("owner") or _calls.random_name()
-    deadline = time.monotonic() + options.get("wait", 0.0)
+    deadline = lease_time() + options.get("wait", 0.0)
     while True:
-        requested = time.monotonic()
+        requested = lease_time()
         try:
             record, has_timed_out = await _send(transport, _calls.acquire(ns, key, owner, options))
             if has_timed_out:
                 return await _acquire_again(transport, ns, record, _calls.ttl_of(options))
             return _Held(record, _calls.ttl_of(options), requested)
         except LeaseHeldError as error:
-            if (remaining := deadline - time.monotonic()) <= 0:
+            if (remaining := deadline - lease_time()) <= 0:
                 raise
             poll = min(max(_seconds_until(error.expires_at), 0.02), _POLL_SECONDS)
         # A random delay spreads the requests of clients that wait for the same lease.
@@ -378,7 +406,7 @@ class AsyncClaimed:
 
 def _held_after_wait(record: LeaseRecord, ttl_seconds: float, requested: float) -> _Held:
     """The lease began at an unknown moment of the wait. After a long one, it is renewed at once."""
-    return _Held(record, ttl_seconds, max(requested, time.monotonic() - ttl_seconds / _RENEWALS_PER_TTL))
+    return _Held(record, ttl_seconds, max(requested, lease_time() - ttl_seconds / _RENEWALS_PER_TTL))
 
 
 def claimed_lease(
@@ -399,7 +427,7 @@ def claimed_lease(
 async def _claim(
     transport: Transport | AsyncTransport, ns: str, options: ClaimOptions
 ) -> list[tuple[StoredObject, _Held]]:
-    requested, ttl = time.monotonic(), _calls.ttl_of(options)
+    requested, ttl = lease_time(), _calls.ttl_of(options)
     records, has_timed_out = await _send(transport, _calls.claim(ns, options))
     if not has_timed_out:
         return [(one.object, _held_after_wait(one.lease, ttl, requested)) for one in records]

@@ -2,6 +2,7 @@
 import { ApiError, ConflictError, LeaseLostError } from '../errors.js';
 import { isTransient } from '../transport/sender.js';
 import { wait } from '../transport/waiting.js';
+import { leaseTimeMs } from './clock.js';
 import type { Fence } from './fence.js';
 
 /** The state of a lease on the server. */
@@ -33,6 +34,8 @@ export const RENEWALS_PER_TTL = 3;
 /** An endpoint gets a fifth of the TTL for a renewal, so that the next one still has time. */
 const ATTEMPTS_PER_TTL = 5;
 const RETRY_MS = 250;
+/** Timers stand still while the machine is suspended, so a lease reads its clock at least this often. */
+const LONGEST_WAIT_MS = 5_000;
 
 /**
  * A held lease, renewed in the background until it is released. Writes with the option `{ lease }` succeed only while it
@@ -50,7 +53,7 @@ export class Lease implements Fence, AsyncDisposable {
     private record: LeaseRecord,
     private readonly requests: LeaseRequests,
     private readonly ttlSeconds: number,
-    /** The time at which the acquiring request was sent, by `performance.now()`. */
+    /** The time at which the acquiring request was sent, by `leaseTimeMs()`. */
     requestedMs: number,
   ) {
     requests.held.add(this);
@@ -79,12 +82,18 @@ export class Lease implements Fence, AsyncDisposable {
   }
   /** Whether the lease is neither lost nor released. */
   get isHeld(): boolean {
-    return !this.lostController.signal.aborted && !this.releaseController.signal.aborted;
+    return !this.lostController.signal.aborted && !this.releaseController.signal.aborted && !this.isOverdue;
   }
 
   /** After a pause of the process, this is true before the renewals notice the loss. @internal */
   get isOverdue(): boolean {
-    return performance.now() >= this.expiresAtMs;
+    return leaseTimeMs() >= this.expiresAtMs;
+  }
+
+  /** Throws the reason of a loss, even if the renewals have not noticed it yet. @internal */
+  throwIfLost(): void {
+    this.signal.throwIfAborted();
+    if (this.isOverdue && !this.releaseController.signal.aborted) throw expiredError(this.key);
   }
 
   /** Releases the lease, so that other clients can acquire it at once. Also resolves if it was already lost. */
@@ -120,13 +129,15 @@ export class Lease implements Fence, AsyncDisposable {
     let lastDurationMs = 0;
     const { signal } = this.releaseController;
     while (!signal.aborted) {
+      const waitMs = Math.max(0, Math.min(renewAtMs, this.expiresAtMs) - leaseTimeMs());
       try {
-        await wait(Math.max(0, Math.min(renewAtMs, this.expiresAtMs) - performance.now()), signal);
+        await wait(Math.min(waitMs, LONGEST_WAIT_MS), signal);
       } catch {
         return;
       }
-      const sentMs = performance.now();
+      const sentMs = leaseTimeMs();
       if (sentMs >= this.expiresAtMs) return this.lose(expiredError(this.record.key));
+      if (waitMs > LONGEST_WAIT_MS && sentMs < renewAtMs) continue;
       // The renewal is aborted when the lease expires, because its response would come too late.
       const timeout = new AbortController();
       const timer = setTimeout(() => timeout.abort(expiredError(this.record.key)), this.expiresAtMs - sentMs);
@@ -137,12 +148,12 @@ export class Lease implements Fence, AsyncDisposable {
           signal: timeout.signal,
           attemptMs,
         });
-        lastDurationMs = performance.now() - sentMs;
+        lastDurationMs = leaseTimeMs() - sentMs;
         this.expiresAtMs = sentMs + ttlMs;
         renewAtMs = sentMs + ttlMs / RENEWALS_PER_TTL;
       } catch (error) {
         if (error instanceof ApiError && !isTransient(error)) return this.lose(error);
-        renewAtMs = performance.now() + RETRY_MS;
+        renewAtMs = leaseTimeMs() + RETRY_MS;
       } finally {
         clearTimeout(timer);
       }

@@ -1,6 +1,7 @@
 // The requests of runs; see docs/reference/runs.md.
 import { apiError, type Problem, UnknownRouteError } from '../errors.js';
 import { randomId } from '../ids.js';
+import { leaseTimeMs } from '../lease/clock.js';
 import type { Lease, LeaseRecord } from '../lease/lease.js';
 import { type ClientParts, Namespace, objectOf, pageOf, positionOf } from '../namespace.js';
 import type { Page } from '../pages.js';
@@ -352,7 +353,7 @@ export class RunRoutes {
       timeout_seconds: timeoutSeconds,
       ...retries,
     });
-    const requestedMs = performance.now();
+    const requestedMs = leaseTimeMs();
     let isInDoubt = false;
     const answer = await this.request('POST', '/claim', body, {
       // A pool's claim has no idempotency record, so a retry never returns the runs of an abandoned attempt.

@@ -18,7 +18,7 @@ from .._concurrency.waits import Wait
 from .._retries.attempts import backoff, is_transient
 from .._transport import AsyncTransport, Transport
 from ..errors import ConfigurationError, ConnectionError, ProtocolError, UnknownRouteError, WaitTimeoutError
-from ..lease import AsyncLease, Lease, claimed_lease
+from ..lease import AsyncLease, Lease, claimed_lease, lease_time
 from ..models import LeaseRecord
 from ..options import Retry
 from ..watch._event_stream import EventStreamParser
@@ -223,7 +223,7 @@ class Routes:
         warn: Callable[[object], None],
     ) -> Sequence[ClaimedRun]:
         """``warn`` gets the errors of the attempts that are retried, and the warning of the response."""
-        requested, timeouts = time.monotonic(), list[None]()
+        requested, timeouts = lease_time(), list[None]()
         request = self._write("/claim", json_of({"wait_seconds": _WAIT_SECONDS, **fields}))
         request.headers["run-listener"] = listener
         request.headers["prefer"] = _PACKED_OUTPUT
