@@ -2,6 +2,7 @@
 
 import ast
 import json
+import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -35,17 +36,44 @@ def members(definition: ast.ClassDef, definitions: Definitions) -> Iterator[str]
             yield ast.unparse(node.target)
 
 
+def shape(definition: ast.ClassDef) -> str | None:
+    """Returns all fields of a named tuple as one name. A program that unpacks the tuple breaks even if it gains one."""
+    if not any(ast.unparse(base).split(".")[-1] == "NamedTuple" for base in definition.bases):
+        return None
+    return f"({','.join(ast.unparse(node.target) for node in definition.body if isinstance(node, ast.AnnAssign))})"
+
+
+def exports_of(module: ast.Module) -> list[str]:
+    lists = (node for node in module.body if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__")
+    return [name for node in lists for name in ast.literal_eval(node.value)]
+
+
+def tuples(package: Path, modules: dict[Path, ast.Module]) -> Iterator[tuple[str, str]]:
+    """Yields the shapes of the tuples that a public module exports, or that their fields and public methods return."""
+    classes = {node.name: node for tree in modules.values() for node in tree.body if isinstance(node, ast.ClassDef)}
+    public = (tree for file, tree in modules.items() if is_public(file.parent.name) and is_public(file.stem))
+    pending = [name for tree in public for name in exports_of(tree)]
+    seen: set[str] = set()
+    while pending:
+        if (name := pending.pop()) in seen or name not in classes:
+            continue
+        seen.add(name)
+        if fields := shape(classes[name]):
+            yield f"python {package.name} tuple {name}", fields
+        for node in classes[name].body:
+            if isinstance(node, Function) and is_public(node.name) and node.returns:
+                pending += re.findall(r"\w+", ast.unparse(node.returns))
+            elif isinstance(node, ast.AnnAssign) and is_public(ast.unparse(node.target)):
+                pending += re.findall(r"\w+", ast.unparse(node.annotation))
+
+
 def names(package: Path) -> Iterator[tuple[str, str]]:
     modules = {file: ast.parse(file.read_text(encoding="utf-8")) for file in sorted(package.rglob("*.py"))}
     definitions: Definitions = {
         node.name: node for tree in modules.values() for node in tree.body if isinstance(node, ast.ClassDef | Function)
     }
-    (exports,) = (
-        ast.literal_eval(node.value)
-        for node in modules[package / "__init__.py"].body
-        if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__all__"
-    )
-    for name in exports:
+    yield from tuples(package, modules)
+    for name in exports_of(modules[package / "__init__.py"]):
         yield f"python {package.name}", name
         definition = definitions.get(name)
         if definition is not None:
