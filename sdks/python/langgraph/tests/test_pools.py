@@ -3,6 +3,7 @@
 import asyncio
 import operator
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextvars import copy_context
 from typing import Annotated, TypedDict
 
 import pytest
@@ -91,3 +92,23 @@ async def test_a_node_that_outlasts_the_removal_of_its_tenant_stores_no_memory(c
         client.runs(tenant).send("chat", {"said": []})
         assert await asyncio.wrap_future(outcome) == 409
     assert client.count(tenant) == 0
+
+
+@pytest.mark.parametrize("is_bound", [False, True])
+async def test_behind_a_shared_task_the_store_writes_to_no_other_tenant(client, is_bound):
+    pool, contexts = Pool(), []
+    saver, store = AgentStateSaver(client, pool.pattern), AgentStateStore(client, pool.pattern)
+
+    def save(state: State):
+        used = store.for_run(current_run()) if is_bound else store
+        # A task that the first run has started keeps the context of that run.
+        contexts.append(copy_context())
+        contexts[0].run(used.put, ("notes",), state["said"][-1], {})
+
+    graph = StateGraph(State).add_node(save).add_edge(START, "save").compile(checkpointer=saver, store=store)
+    async with pool.serving(client, run_graph(graph)):
+        runs = [await pool.turn(tenant, {"said": [tenant]}) for tenant in "ab"]
+    for tenant, run in zip("ab", runs, strict=True):
+        keys = [item.key for item in AgentStateStore(client, pool.prefix + tenant).search(("notes",))]
+        assert keys == [tenant] * is_bound
+        assert run.status == "done" if is_bound else "for_run" in run.error

@@ -1,4 +1,4 @@
-import { Client, currentRun } from '@agentstate/client';
+import { Client, ConfigurationError, type RunContext } from '@agentstate/client';
 import { CallOrder, NamespaceScope } from '@agentstate/client/session-log';
 import {
   BaseStore,
@@ -33,8 +33,8 @@ export interface TtlOptions {
 /** Options of {@link AgentStateStore}. */
 export interface StoreOptions {
   /**
-   * The AgentState namespace of all items. Default `langgraph-store`. With a pattern, such as `t/eu/*`, each call uses the namespace of
-   * the current run, and a call outside a run throws.
+   * The AgentState namespace of all items. Default `langgraph-store`. With a pattern, such as `t/eu/*`, use `config.store` in a
+   * graph that `runGraph` serves, or {@link AgentStateStore.forRun}; a direct call throws.
    */
   readonly namespace?: string;
   /** Lets all tenants of a pool use this one namespace. Default: a pool's run in another namespace fails. */
@@ -58,6 +58,8 @@ interface Tenant {
 /** A LangGraph store: JSON items in hierarchical namespaces, shared by all threads. */
 export class AgentStateStore extends BaseStore {
   private readonly tenants: NamespaceScope<Tenant>;
+  /** Set in the result of `forRun`. */
+  private bound: Tenant | undefined;
 
   /** Creates a store from a client, or from the URL of a node. */
   constructor(
@@ -78,20 +80,34 @@ export class AgentStateStore extends BaseStore {
     this.tenants = new NamespaceScope(namespace, create, { subject: 'store', shared });
   }
 
-  /** The lease keeps a pool's handler from writing to a tenant that was removed while it worked. */
+  /** The async context can't select the tenant: a shared queue calls a job in the context of another run. */
+  private get tenant(): Tenant {
+    if (this.bound) return this.bound;
+    if (!this.tenants.isPattern) return this.tenants.current;
+    throw new ConfigurationError(
+      `the store has the pattern "${this.tenants.name}", so a direct call has no tenant; use config.store in a node, store.forRun(run) in a handler, or a store with a tenant's namespace outside a run`,
+    );
+  }
+
   private get items(): Items {
-    const { items } = this.tenants.current;
-    const run = this.tenants.isPattern ? currentRun() : undefined;
-    return run ? new Items(items.objects.fencedBy(run.lease)) : items;
+    return this.tenant.items;
   }
 
   private get vectors(): VectorIndex {
-    return this.tenants.current.vectors;
+    return this.tenant.vectors;
   }
 
-  /** Throws `RunFailed` if the current run must not use this store. @internal */
-  checkRun(): void {
-    this.tenants.namespace();
+  /**
+   * Returns the store for a run. With a pattern, it stays in that run's namespace, whichever async context calls it. Throws
+   * `RunFailed` if the run must not use this store.
+   */
+  forRun(run: RunContext): AgentStateStore {
+    const tenant = this.tenants.stateOf(run);
+    if (!this.tenants.isPattern) return this;
+    const store = Object.create(this) as AgentStateStore;
+    // The lease keeps a pool's handler from writing to a tenant that was removed while it worked.
+    store.bound = { ...tenant, items: new Items(tenant.items.objects.fencedBy(run.lease)) };
+    return store;
   }
 
   /** Creates a store from the URL of a node. */
@@ -101,10 +117,10 @@ export class AgentStateStore extends BaseStore {
 
   /**
    * Prepares semantic search. The first put or search with a vector calls it if necessary. With an admin token, nodes keep the vector
-   * index ready. With any other, they build it for a search. With a pattern, it does nothing outside a run.
+   * index ready. With any other, they build it for a search. With a pattern, it does nothing before `forRun`.
    */
   async setup(): Promise<void> {
-    const hasNamespace = !this.tenants.isPattern || currentRun() !== undefined;
+    const hasNamespace = !this.tenants.isPattern || this.bound !== undefined;
     if (this.options.index && hasNamespace) await this.vectors.setup();
   }
 
@@ -144,14 +160,13 @@ export class AgentStateStore extends BaseStore {
   ): Promise<void> {
     const { namespace, key, index: paths } = operation;
     const prefix = itemPrefix(operation);
-    if (operation.value === null)
-      return this.tenants.current.order.run(prefix, () => this.items.delete(operation));
+    if (operation.value === null) return this.tenant.order.run(prefix, () => this.items.delete(operation));
     if (operation.value === undefined)
       throw new Error(
         `the value of item ${JSON.stringify(key)} is undefined; pass an object, or call delete`,
       );
     const value = asJson(operation.value, true) as Fields['value'];
-    await this.tenants.current.order.start(prefix, async (turn) => {
+    await this.tenant.order.start(prefix, async (turn) => {
       const [draft, vectors] = await this.embed({ namespace, key, value }, paths);
       const encoded = await Promise.all(vectors.map((vector) => this.vectors.encode(vector)));
       await turn;
@@ -199,9 +214,7 @@ export class AgentStateStore extends BaseStore {
   private hits(search: Search, vector: number[] | undefined, slice: Slice): Promise<Hit[]> {
     // A vector of zeros is equally far from all items, and the server rejects it.
     if (vector?.some(Boolean)) return search.nearest(this.vectors, vector, slice);
-    return this.options.order === 'newest'
-      ? search.newest(slice)
-      : search.byId(slice, this.tenants.current.pageEnds);
+    return this.options.order === 'newest' ? search.newest(slice) : search.byId(slice, this.tenant.pageEnds);
   }
 
   /** Returns the item of an object, and restarts its time to live. */

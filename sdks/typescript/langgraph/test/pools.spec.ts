@@ -1,5 +1,6 @@
 // Goal: one graph serves all tenants of a pool, and none gets the data of another. Method: tenants use the same thread,
 // keys and inputs on a real node.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
 import { currentRun } from '@agentstate/client';
 import { AgentStateSaver, AgentStateStore, runGraph, type StoreOptions } from '@agentstate/langgraph';
@@ -73,6 +74,46 @@ test('a node that outlasts the removal of its tenant stores no memory', async ()
   await client.runs(`${prefix}a`).send('t', { cached: '' });
   await until(() => outcome);
   expect([outcome, await client.namespace(`${prefix}a`).count()]).toEqual(['refused', 0]);
+});
+
+test.each([
+  ['the store of the graph', 'refused', []],
+  ['config.store', 'stored', ['b']],
+  ['forRun', 'stored', ['b']],
+])('behind a shared queue, %s writes to no other tenant', async (kind, outcome, keys) => {
+  const namespace = `${prefix}*`;
+  const store = new AgentStateStore(client, { namespace });
+  // Like p-queue, it calls a job in the async context of an earlier one.
+  let inQueue: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
+  const save = async (_: unknown, config: LangGraphRunnableConfig) => {
+    const name = tenant();
+    const used =
+      kind === 'forRun' ? store.forRun(currentRun()!) : kind === 'config.store' ? config.store! : store;
+    inQueue ??= AsyncLocalStorage.snapshot();
+    const job = inQueue(() => (name === 'a' ? gate.then(() => undefined) : used.put(['notes'], name, {})));
+    return {
+      cached: await job.then(
+        () => 'stored',
+        () => 'refused',
+      ),
+    };
+  };
+  let open!: () => void;
+  const gate = new Promise<void>((resolve) => (open = resolve));
+  const checkpointer = new AgentStateSaver(client, { namespace });
+  const graph = new StateGraph(State)
+    .addNode('save', save)
+    .addEdge(START, 'save')
+    .compile({ checkpointer, store });
+  work(namespace, runGraph(graph), { concurrency: 2 });
+  const first = turn('a');
+  await until(() => inQueue);
+  const { output } = await turn('b');
+  open();
+  await first;
+  const keysOf = async (name: string): Promise<string[]> =>
+    (await new AgentStateStore(client, { namespace: prefix + name }).search(['notes'])).map(({ key }) => key);
+  expect([await keysOf('a'), await keysOf('b'), output]).toMatchObject([[], keys, { cached: outcome }]);
 });
 
 test('the cache of a subgraph separates tenants, too', async () => {

@@ -9,7 +9,7 @@ from itertools import takewhile
 from typing import Any, Literal, NamedTuple
 from urllib.parse import unquote
 
-from agentstate import AsyncClient, Client, StoredObject, current_run
+from agentstate import AsyncClient, AsyncRunContext, Client, ConfigurationError, RunContext, StoredObject
 from agentstate.adapters import NamespaceScope, WriteOrder
 from langgraph.store.base import (
     BaseStore,
@@ -71,8 +71,9 @@ class AgentStateStore(Openable, BaseStore):
         - ``ttl``: the expiry of items, in minutes. The server removes expired items, so there is no sweeper to start.
         - ``order``: the order of a search without a query. ``newest`` starts with the item that was put last.
 
-        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
-        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
+        With a pattern as ``namespace``, such as ``t/*``, use the ``store`` that a node of ``run_graph`` gets, or
+        ``for_run``; a direct call raises ``ConfigurationError``. In a pool, a fixed namespace
+        other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
         if order not in ("id", "newest"):
             raise ValueError(f"unknown order {order!r}; use 'id' or 'newest'")
@@ -84,25 +85,33 @@ class AgentStateStore(Openable, BaseStore):
 
         def create(name: str) -> _Tenant:
             connection = self._opened.of(name)
-            # The lease keeps a pool's handler from writing to a tenant that was removed while it worked.
-            run = current_run() if name != namespace else None
-            items = Items(connection, run.lease if run else None)
-            return _Tenant(connection, items, VectorIndex(connection, self._index.get("dims", 0)), {})
+            vectors = VectorIndex(connection, self._index.get("dims", 0))
+            return _Tenant(connection, Items(connection, None), vectors, {})
 
         self._tenants = NamespaceScope(namespace, create, subject="store", shared=shared)
         self._bound: _Tenant | None = None
 
-    def _for_current_run(self) -> "AgentStateStore":
-        """Returns a store that stays in the run's namespace, even in a thread or task that has another context."""
-        tenant = self._tenant
+    def for_run(self, run: RunContext | AsyncRunContext) -> "AgentStateStore":
+        """Returns the store for a run. With a pattern, it stays in that run's namespace, in any thread or task.
+
+        Raises ``RunFailed`` if the run must not use this store.
+        """
+        tenant = self._tenants.current(run)
         if not self._tenants.is_pattern:
             return self
         store = copy.copy(self)
-        store._bound = tenant
+        # The lease keeps a pool's handler from writing to a tenant that was removed while it worked.
+        store._bound = tenant._replace(items=Items(tenant.connection, run.lease))
         return store
 
     @property
     def _tenant(self) -> _Tenant:
+        """The context can't select the tenant: a shared task calls a job in the context of another run."""
+        if self._bound is None and self._tenants.is_pattern:
+            raise ConfigurationError(
+                "the store has a pattern, so a direct call has no tenant; use the store that a node gets, "
+                "store.for_run(run) in a handler, or a store with a tenant's namespace outside a run"
+            )
         return self._bound or self._tenants.current()
 
     @property
@@ -119,7 +128,7 @@ class AgentStateStore(Openable, BaseStore):
 
     @property
     def _can_set_up(self) -> bool:
-        return bool(self._index) and (not self._tenants.is_pattern or current_run() is not None)
+        return bool(self._index) and (not self._tenants.is_pattern or self._bound is not None)
 
     def setup(self) -> Done:
         """Prepares semantic search. The first put or search with a vector calls it if needed.

@@ -1,6 +1,6 @@
 // Selects the namespace of an adapter's store for each call, so that one store can serve all tenants of a pool.
 import { ConfigurationError, RunFailed } from '../errors.js';
-import { currentRun } from './context.js';
+import { currentRun, type RunContext } from './context.js';
 import { isPattern } from './run.js';
 
 /** The namespaces whose state stays in memory. */
@@ -42,8 +42,13 @@ export class NamespaceScope<State> {
 
   /** The state for the caller. Throws as {@link NamespaceScope.namespace} does. */
   get current(): State {
+    return this.stateOf(currentRun());
+  }
+
+  /** Like {@link NamespaceScope.current}, for a run that may not be that of the async context. */
+  stateOf(run: RunContext | undefined): State {
     const { states } = this;
-    const namespace = this.namespace();
+    const namespace = this.namespace(run);
     const state = states.get(namespace) ?? this.create(namespace);
     if (!this.isPattern) return state;
     states.delete(namespace);
@@ -57,10 +62,9 @@ export class NamespaceScope<State> {
    * Returns the namespace for the caller. Throws `RunFailed` if the current run would share it with other tenants, or is
    * outside the pattern. Throws `ConfigurationError` for a pattern outside a run.
    */
-  namespace(): string {
+  namespace(run: RunContext | undefined = currentRun()): string {
     const { name } = this;
     const { subject, shared } = this.options;
-    const run = currentRun();
     if (!this.isPattern) {
       // A worker of one namespace has only one tenant, so it can use any other.
       if (run?.pattern === undefined || run.namespace === name || shared) return name;

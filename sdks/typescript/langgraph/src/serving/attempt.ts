@@ -13,7 +13,7 @@ import { Output } from './output.js';
 import { Position } from './position.js';
 import { RUN, Steps } from './steps.js';
 import { Tasks } from './tasks.js';
-import { checkSaver, checkStore, separateCaches } from './tenants.js';
+import { checkSaver, separateCaches, withStore } from './tenants.js';
 import { type Interrupt, isEdit, Thread, UnreadableState } from './thread.js';
 import { Timeouts } from './timeouts.js';
 
@@ -54,8 +54,8 @@ export class Attempt {
     this.timeouts = new Timeouts(this.thread.graph, this.tasks, this.steps);
   }
 
-  advance(config: Config): Promise<unknown> {
-    checkStore(this.thread.graph, config);
+  advance(given: Config): Promise<unknown> {
+    const config = withStore(given, this.thread.graph, this.run);
     // A stopped worker waits for this function, which `Steps` ends after the next stored step.
     return this.root.hold(
       this.run,

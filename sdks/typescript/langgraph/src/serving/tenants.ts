@@ -12,10 +12,10 @@ export function checkSaver({ namespace }: AgentStateSaver, run: RunContext): voi
   throw run.pattern === undefined ? new Error(problem) : new RunFailed(problem);
 }
 
-/** Checks the store before the graph starts, because a tool would pass that error to the model. */
-export function checkStore(graph: Pregel, config: object): void {
+/** Adds the store of the run. That checks it before the graph starts, because a tool would pass that error to the model. */
+export function withStore<Config extends object>(config: Config, graph: Pregel, run: RunContext): Config {
   const { store = graph.store } = config as Pick<Pregel, 'store'>;
-  if (store instanceof AgentStateStore) store.checkRun();
+  return store instanceof AgentStateStore ? { ...config, store: store.forRun(run) } : config;
 }
 
 /** LangGraph ignores a cache in the config, so this replaces those of the graphs. Outside a pool, they work as before. */

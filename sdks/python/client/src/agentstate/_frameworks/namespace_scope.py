@@ -7,7 +7,7 @@ from typing import Generic, TypeVar
 from weakref import WeakKeyDictionary
 
 from ..errors import ConfigurationError, RunFailed
-from ..runs.context import current_run
+from ..runs.context import AsyncRunContext, RunContext, current_run
 
 State = TypeVar("State")
 
@@ -30,13 +30,13 @@ class NamespaceScope(Generic[State]):
         self._fixed = create(name)
         self._by_run = WeakKeyDictionary[object, State]()
 
-    def current(self) -> State:
-        """Returns the state for the caller.
+    def current(self, run: RunContext | AsyncRunContext | None = None) -> State:
+        """Returns the state for a run, by default that of the caller.
 
         Raises ``RunFailed`` if the current run would share it with other tenants, or is outside the pattern. Raises
         ``ConfigurationError`` for a pattern outside a run.
         """
-        run, name, subject = current_run(), self._name, self._subject
+        run, name, subject = run or current_run(), self._name, self._subject
         if not self.is_pattern:
             # A worker of one namespace has only one tenant, so it can use any other.
             if run is None or run.pattern is None or run.namespace == name or self._is_shared:

@@ -42,7 +42,7 @@ class Attempt:
             problem += f"; use {run.pattern or run.namespace!r}, as the runs"
             raise RunFailed(problem) if run.pattern else ValueError(problem)
         # This checks the store before the graph starts, because a tool would pass the error to the model.
-        store = graph.store._for_current_run() if isinstance(graph.store, AgentStateStore) else graph.store
+        store = graph.store.for_run(run) if isinstance(graph.store, AgentStateStore) else graph.store
         if run.pattern:
             separate_caches(graph)
         self._run = run
