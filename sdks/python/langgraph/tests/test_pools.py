@@ -9,6 +9,7 @@ from typing import Annotated, TypedDict
 import pytest
 from agentstate import ApiError, ConfigurationError, current_run
 from agentstate_langgraph import AgentStateSaver, AgentStateStore, run_graph
+from langchain_core.runnables import RunnableLambda
 from langgraph.cache.memory import InMemoryCache
 from langgraph.graph import START, StateGraph
 from langgraph.store.base import BaseStore
@@ -112,3 +113,22 @@ async def test_behind_a_shared_task_the_store_writes_to_no_other_tenant(client, 
         keys = [item.key for item in AgentStateStore(client, pool.prefix + tenant).search(("notes",))]
         assert keys == [tenant] * is_bound
         assert run.status == "done" if is_bound else "for_run" in run.error
+
+
+async def test_the_cache_of_a_graph_that_a_node_creates_separates_tenants(either):
+    pool, cache = Pool(), InMemoryCache()
+
+    def look_up(state: State):
+        return {"cached": current_run().namespace[-1]}
+
+    def create():
+        builder = StateGraph(State).add_node(look_up, cache_policy=CachePolicy(key_func=lambda state: "same"))
+        return builder.add_edge(START, "look_up").compile(cache=cache)
+
+    async def asynchronous(state: State):
+        return await create().ainvoke(state)
+
+    inner = RunnableLambda(lambda state: create().invoke(state), asynchronous)
+    builder = StateGraph(State).add_node("inner", inner).add_edge(START, "inner")
+    async with pool.serving(either, run_graph(builder.compile(AgentStateSaver(either, pool.pattern)))):
+        assert [(await pool.turn(tenant, {"said": []})).output["cached"] for tenant in "ab"] == ["a", "b"]

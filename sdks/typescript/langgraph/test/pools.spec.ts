@@ -116,20 +116,24 @@ test.each([
   expect([await keysOf('a'), await keysOf('b'), output]).toMatchObject([[], keys, { cached: outcome }]);
 });
 
-test('the cache of a subgraph separates tenants, too', async () => {
-  const subgraph = new StateGraph(State)
-    .addNode('look', () => ({ cached: tenant() }), { cachePolicy: { keyFunc: () => 'same' } })
-    .addEdge(START, 'look')
-    .compile({ cache: new InMemoryCache() });
-  const checkpointer = new AgentStateSaver(client, { namespace: `${prefix}*` });
-  work(
-    `${prefix}*`,
-    runGraph(
-      new StateGraph(State).addNode('inner', subgraph).addEdge(START, 'inner').compile({ checkpointer }),
-    ),
-  );
-  for (const name of ['a', 'b']) expect((await turn(name)).output).toMatchObject({ cached: name });
-});
+test.each(['is a node', 'a node invokes'])(
+  'the cache of a graph that %s separates tenants, too',
+  async (kind) => {
+    const subgraph = new StateGraph(State)
+      .addNode('look', () => ({ cached: tenant() }), { cachePolicy: { keyFunc: () => 'same' } })
+      .addEdge(START, 'look')
+      .compile({ cache: new InMemoryCache() });
+    const inner = kind === 'is a node' ? subgraph : (state: typeof State.State) => subgraph.invoke(state);
+    const checkpointer = new AgentStateSaver(client, { namespace: `${prefix}*` });
+    work(
+      `${prefix}*`,
+      runGraph(
+        new StateGraph(State).addNode('inner', inner).addEdge(START, 'inner').compile({ checkpointer }),
+      ),
+    );
+    for (const name of ['a', 'b']) expect((await turn(name)).output).toMatchObject({ cached: name });
+  },
+);
 
 test.each([
   ['a fixed checkpointer', 'a', '*', /checkpointer uses the namespace/],

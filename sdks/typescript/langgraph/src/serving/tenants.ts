@@ -1,5 +1,6 @@
 // Keeps the tenants of a pool apart, although they share one graph.
 import { currentRun, type RunContext, RunFailed } from '@agentstate/client';
+import { Pregel as AnyGraph } from '@langchain/langgraph/pregel';
 import { BaseCache, type CacheFullKey, type CacheNamespace } from '@langchain/langgraph-checkpoint';
 import type { AgentStateSaver } from '../saver.js';
 import { AgentStateStore } from '../store.js';
@@ -20,10 +21,28 @@ export function withStore<Config extends object>(config: Config, graph: Pregel, 
 
 /** LangGraph ignores a cache in the config, so this replaces those of the graphs. Outside a pool, they work as before. */
 export function separateCaches(root: Pregel): void {
-  const subgraphs = Array.from(root.getSubgraphs(undefined, true), ([, subgraph]) => subgraph);
-  for (const graph of [root, ...subgraphs])
-    if (graph.cache && !(graph.cache instanceof TenantCache))
-      Object.assign(graph, { cache: new TenantCache(graph.cache) });
+  separateCache(root);
+  for (const [, subgraph] of root.getSubgraphs(undefined, true)) separateCache(subgraph);
+  followInvokedGraphs();
+}
+
+function separateCache(graph: Pick<Pregel, 'cache'>): void {
+  if (graph.cache && !(graph.cache instanceof TenantCache))
+    Object.assign(graph, { cache: new TenantCache(graph.cache) });
+}
+
+let followsInvokedGraphs = false;
+
+/** No list has the graphs that nodes invoke themselves, and no hook gets them. Each invocation passes this method. */
+function followInvokedGraphs(): void {
+  if (followsInvokedGraphs) return;
+  followsInvokedGraphs = true;
+  const graphs = AnyGraph.prototype as { _streamIterator: (...given: never[]) => unknown };
+  const stream = graphs._streamIterator;
+  graphs._streamIterator = function (this: Pick<Pregel, 'cache'>, ...given: never[]): unknown {
+    if (currentRun()?.pattern !== undefined) separateCache(this);
+    return stream.apply(this, given);
+  };
 }
 
 /** Empty outside a pool. */

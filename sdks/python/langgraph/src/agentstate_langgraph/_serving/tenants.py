@@ -1,18 +1,38 @@
 """Keeps the tenants of a pool apart, although they share one graph."""
 
-from collections.abc import Mapping, Sequence
+import functools
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 from urllib.parse import quote
 
 from agentstate import current_run
+from agentstate.adapters import wrap_in_sections
 from langgraph.cache.base import BaseCache, FullKey, Namespace
 
 
 def separate_caches(root: Any) -> None:
     """A subgraph uses its own cache, so this replaces those of all graphs. Outside a pool, their keys stay the same."""
     for graph in [root, *(subgraph for _, subgraph in root.get_subgraphs(recurse=True))]:
-        if (cache := getattr(graph, "cache", None)) is not None and not isinstance(cache, _TenantCache):
-            graph.cache = _TenantCache(cache)
+        _separate_cache(graph)
+    _follow_invoked_graphs()
+
+
+def _separate_cache(graph: Any) -> None:
+    if (cache := getattr(graph, "cache", None)) is not None and not isinstance(cache, _TenantCache):
+        graph.cache = _TenantCache(cache)
+
+
+@functools.cache
+def _follow_invoked_graphs() -> None:
+    """``get_subgraphs`` misses a graph that a node creates or selects, and no hook gets it."""
+
+    def stream(original: Callable[..., Any], self: Any, *args: Any, **named: Any) -> Any:
+        if (run := current_run()) and run.pattern:
+            _separate_cache(self)
+        return original(self, *args, **named)
+
+    for name in ("stream", "astream"):
+        wrap_in_sections(f"langgraph.pregel.Pregel.{name}", stream, "tenants share the cache of an invoked graph")
 
 
 def _own_key(key: FullKey) -> FullKey:
