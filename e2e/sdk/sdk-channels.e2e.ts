@@ -140,13 +140,73 @@ describe('channels of the TypeScript SDK', () => {
       'HTTP/1.1 405 No\r\ncontent-length: 0',
       1,
     ],
-    ['opens them at another node', /(?<=channel: 1\r\nx-agentstate-instance: )\S+/, 'other', 1],
+    ['opens them at another node', /(?<=channel-requests: \d+\r\nx-agentstate-instance: )\S+/, 'other', 1],
     ['is an older node', /x-agentstate-direct: 1\r\n/, '', 0],
   ])('are not used if the endpoint %s', async (_, pattern, replacement, openings) => {
     const relay = await startRelay();
     relay.onResponse = (bytes) => Buffer.from(bytes.toString().replace(pattern, replacement));
     await becomeBusy(new Client(relay.url, { token: null }), relay, 60);
     expect(relay).toMatchObject({ openings, frames: 0 });
+  });
+
+  test('carry many waits for runs on one connection, and an aborted one disturbs no other', async () => {
+    const relay = await startRelay();
+    const client = new Client(relay.url, { token: null, retry: { maxRetries: 0 } });
+    await becomeBusy(client, relay);
+    const runs = client.runs('waited');
+    const { frames } = relay;
+    const sent = [];
+    for (let count = 0; count < 30; count++) sent.push(await runs.send(`thread-${count}`, count));
+    expect(relay.frames - frames).toBe(30);
+    const connections = sockets.length;
+    const controller = new AbortController();
+    const aborted = runs.wait(sent[0]!.id, { signal: controller.signal });
+    const waits = sent.map(({ id }) => runs.wait(id));
+    await client.get('busy', 'a');
+    controller.abort(new Error('no longer needed'));
+    await expect(aborted).rejects.toThrow('no longer needed');
+    const direct = new Client(`http://127.0.0.1:${port}`, { token: null }).runs('waited');
+    for (const { id } of sent) await direct.stop(id);
+    expect((await Promise.all(waits)).map(({ input, status }) => [input, status])).toEqual(
+      sent.map(({ input }) => [input, 'stopped']),
+    );
+    expect([relay.openings, sockets.length]).toEqual([1, connections]);
+  });
+
+  test('carry one request at a time, and no runs, to a node that announces no numbers', async () => {
+    const relay = await startRelay();
+    const heads: string[] = [];
+    relay.onResponse = (bytes, isOnChannel) => {
+      if (isOnChannel) heads.push(bytes.toString('latin1', 8, 8 + bytes.readUInt32BE(0)));
+      return isOnChannel
+        ? bytes
+        : Buffer.from(bytes.toString().replace(/x-agentstate-channel-requests.*\r\n/, ''));
+    };
+    const client = new Client(relay.url, { token: null });
+    await becomeBusy(client, relay);
+    const { id } = await client.runs('older').send('thread', 1);
+    await client.runs('older').get(id);
+    expect(heads.map((head) => JSON.parse(head).length)).toEqual([2]);
+    await Promise.all(['x', 'y'].map((ns) => client.put(ns, { id: 'a' })));
+    expect(heads).toHaveLength(2);
+  });
+
+  test('wait for a run that they have just sent with one request', async () => {
+    const relay = await startRelay();
+    const client = new Client(relay.url, { token: null });
+    await becomeBusy(client, relay);
+    const runs = client.runs('just-sent');
+    const { id } = await runs.send('thread', 1);
+    const statuses: string[] = [];
+    relay.onResponse = (bytes) => (
+      statuses.push(...(bytes.toString().match(/"status":"\w+"/g) ?? [])),
+      bytes
+    );
+    const waiting = runs.wait(id);
+    await client.get('busy', 'a');
+    await new Client(`http://127.0.0.1:${port}`, { token: null }).runs('just-sent').stop(id);
+    await waiting;
+    expect(statuses).toEqual(['"status":"stopped"']);
   });
 
   test('are not requested from a gateway that changes no byte', async () => {

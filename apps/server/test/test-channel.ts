@@ -5,6 +5,7 @@ export interface FrameResponse {
   readonly status: number;
   readonly headers: Record<string, string>;
   readonly text: string;
+  readonly number?: number | undefined;
 }
 
 export const OPENING = 'CONNECT agentstate-channel:1 HTTP/1.1\r\nhost: agentstate-channel:1\r\n';
@@ -53,10 +54,11 @@ export class TestChannel {
     const frame = this.received.subarray(0, endOf(this.received));
     this.received = this.received.subarray(frame.length);
     const bodyStart = 8 + frame.readUInt32BE(0);
-    const [status, headers] = JSON.parse(frame.toString('utf8', 8, bodyStart)) as [
+    const [status, headers, number] = JSON.parse(frame.toString('utf8', 8, bodyStart)) as [
       number,
       FrameResponse['headers'],
+      number?,
     ];
-    return { status, headers, text: frame.toString('utf8', bodyStart) };
+    return { status, headers, number, text: frame.toString('utf8', bodyStart) };
   }
 }

@@ -1,5 +1,5 @@
 import { claimRuns, MeteredGroup, reportRuns, startRun } from '#testkit';
-import { Rules } from '../index';
+import { readApplied, Rules } from '../index';
 
 /**
  * Goal: a log without the rules of this release has the same effect as on a node of 0.3. Method: the same commands with and
@@ -15,6 +15,13 @@ describe.each([false, true])('with the rules of this release: %s', (hasRules) =>
   it('stores the listener of a claim only with them', () => {
     startRun(group, 'a', { id: 'job' });
     expect(JSON.stringify(group.objects('a')).includes('listener')).toBe(hasRules);
+  });
+
+  it('takes a commit position for a report without events or changes only without them', () => {
+    const started = startRun(group, 'a', { id: 'job' });
+    const { commitSeq } = readApplied(group.store);
+    reportRuns(group, [started], { hasProgressed: true });
+    expect(readApplied(group.store).commitSeq - commitSeq).toBe(Number(!hasRules));
   });
 
   it('acts on a stay that a client has written only with them', () => {

@@ -9,6 +9,7 @@ import sys
 import uuid
 from itertools import islice
 
+import httpx2
 import pytest
 import yaml
 from blocking import either
@@ -165,3 +166,16 @@ def test_a_run_fences_the_sessions_of_its_namespace(url):
             return await logs.transact("s/", lambda log: log.read(), load=True)
 
     assert asyncio.run(main()) == ["[2]"]
+
+
+def test_a_wait_for_a_run_that_was_just_sent_needs_no_first_request(url):
+    requests = []
+    http = httpx2.Client(event_hooks={"request": [lambda request: requests.append(request.url.query)]})
+    with http, agentstate.Client(url, http=http) as client:
+        runs = client.runs(uuid.uuid4().hex)
+        sent = [runs.send("thread", number) for number in range(2)]
+        runs.terminate("thread")
+        requests.clear()
+        assert runs.wait(sent[0].id).status == "stopped"
+        assert runs.wait(sent[1].id, timeout_seconds=0).status == "stopped"
+    assert [b"wait_seconds" in query for query in requests] == [True, False]
