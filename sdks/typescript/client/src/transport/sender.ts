@@ -302,7 +302,7 @@ export class Sender {
     watchdog?.begin(deadline);
     let isStreaming = false;
     try {
-      const { method, path, headers, body } = request;
+      const { method, path, headers, body, waitMs } = request;
       const baseUrl = endpoint.url;
       const response = await sendWithTildePath(endpoint, request, (httpPath) => {
         const url = baseUrl + httpPath;
@@ -313,6 +313,7 @@ export class Sender {
           path,
           headers,
           body,
+          waitMs,
           deadline,
           maxBytes,
           streams,

@@ -6,6 +6,8 @@ import { nodeModule, type NodeSocket } from './runtime.js';
 
 /** A gateway or NAT may drop a connection that is silent for longer, without notice. */
 export const MAX_SILENCE_MS = 5_000;
+/** After this time without its response, a request may be stuck, and later ones use another connection. */
+const OVERDUE_MS = 250;
 
 interface Waiting {
   readonly request: HttpRequest;
@@ -16,6 +18,9 @@ interface Waiting {
 
 export class Channel {
   private readonly waiting = new Map<number | undefined, Waiting>();
+  /** The times of those requests that the node is not meant to hold back, the oldest one first. */
+  private readonly sentMs = new Map<number | undefined, number>();
+  private readonly reader = new ResponseReader(this);
   private waitingBytes = 0;
   private lastNumber = 0;
   private receivedMs = performance.now();
@@ -27,13 +32,12 @@ export class Channel {
     private readonly socket: NodeSocket,
     private readonly maxRequests: number,
   ) {
-    const reader = new ResponseReader(this);
     // While a request waits, the timer of its deadline keeps the process alive.
     socket.unref();
     socket.on('data', (chunk) => {
       this.receivedMs = performance.now();
       try {
-        reader.add(chunk);
+        this.reader.add(chunk);
       } catch (cause) {
         this.fail(cause);
       }
@@ -43,24 +47,29 @@ export class Channel {
     socket.on('close', () => this.fail(new Error('the connection was closed')));
   }
 
-  /** Servers of 0.4 have added these routes together with numbers. */
-  get servesRuns(): boolean {
-    return this.maxRequests > 1;
-  }
-
-  /** Returns `full` if another channel must take the request, and `unfit` if it needs HTTP. */
-  send(request: HttpRequest): Promise<HttpResponse> | 'full' | 'unfit' {
+  /**
+   * Returns `full` if another channel must take the request, and `unfit` if it needs HTTP. Only the requests of runs share a
+   * channel. The responses of others can be large, and would delay everything behind them.
+   */
+  send(request: HttpRequest, isOfRuns: boolean): Promise<HttpResponse> | 'full' | 'unfit' {
     const { socket, waiting } = this;
-    const isSilent = performance.now() - this.receivedMs >= MAX_SILENCE_MS;
+    // Servers of 0.4 have added the routes of runs together with numbers.
+    if (isOfRuns && this.maxRequests === 1) return 'unfit';
+    const nowMs = performance.now();
+    const isSilent = nowMs - this.receivedMs >= MAX_SILENCE_MS;
     if (isSilent && waiting.size === 0) socket.destroy();
-    if (isSilent || this.isRetired || socket.destroyed || waiting.size >= this.maxRequests) return 'full';
-    const number = this.maxRequests > 1 ? ++this.lastNumber : undefined;
+    const hasRoom = isOfRuns
+      ? !waiting.has(undefined) && waiting.size < this.maxRequests
+      : waiting.size === 0;
+    if (!hasRoom || isSilent || this.isRetired || socket.destroyed || this.isBehind(nowMs)) return 'full';
+    const number = isOfRuns ? ++this.lastNumber : undefined;
     const frame = frameOf(request, number);
     if (frame === undefined) return 'unfit';
     if (this.waitingBytes + frame.length > MAX_FRAME_BYTES) return 'full';
     return new Promise((resolve, reject) => {
       const entry = { request, frameBytes: frame.length, resolve, reject };
       waiting.set(number, entry);
+      if (!request.waitMs) this.sentMs.set(number, nowMs);
       this.waitingBytes += frame.length;
       request.deadline.onEnd = (reason) => waiting.get(number) === entry && this.cancel(number, reason);
       this.write(frame);
@@ -83,6 +92,12 @@ export class Channel {
     this.take(number)?.resolve({ status, headers, bytes });
   }
 
+  /** The connection may be dead, or is busy with a large response. */
+  private isBehind(nowMs: number): boolean {
+    const [oldestMs = nowMs] = this.sentMs.values();
+    return nowMs - oldestMs > OVERDUE_MS || this.reader.missingBytes > MAX_FRAME_BYTES;
+  }
+
   /** The requests of one moment share a system call. A lone one doesn't wait for that moment to end. */
   private write(frame: Uint8Array): void {
     const { socket } = this;
@@ -102,6 +117,7 @@ export class Channel {
   private take(number: number | undefined): Waiting | undefined {
     const entry = this.waiting.get(number);
     this.waiting.delete(number);
+    this.sentMs.delete(number);
     this.waitingBytes -= entry?.frameBytes ?? 0;
     if (this.isRetired && this.waiting.size === 0) this.socket.destroy();
     return entry;

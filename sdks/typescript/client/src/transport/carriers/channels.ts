@@ -66,7 +66,7 @@ class ChannelPool implements Transport {
   handleRequest(request: HttpRequest): Promise<HttpResponse> {
     const { openings } = this;
     for (const channel of this.channels) {
-      const response = channel.servesRuns || !isOfRuns(request) ? channel.send(request) : 'unfit';
+      const response = channel.send(request, isOfRuns(request));
       if (response === 'unfit') return this.http.handleRequest(request);
       if (response !== 'full') return response;
     }

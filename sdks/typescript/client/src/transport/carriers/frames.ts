@@ -63,6 +63,11 @@ export class ResponseReader {
 
   constructor(private readonly handler: ResponseHandler) {}
 
+  /** The rest of the body that is arriving. */
+  get missingBytes(): number {
+    return this.body?.left ?? 0;
+  }
+
   /** Throws if a frame is malformed. */
   add(received: NodeBuffer): void {
     const chunk = this.unread ? bufferOf(joinedBytes([this.unread, received])) : received;
