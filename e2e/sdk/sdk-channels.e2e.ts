@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import {
   Client,
+  ConnectionError,
   NotFoundError,
   PreconditionFailedError,
   ProtocolError,
@@ -13,6 +14,7 @@ import {
   observeSharedRequests,
 } from '../../sdks/typescript/client/testing/node-dispatcher';
 import { Scratch } from '../../tools/launcher/scratch';
+import { until } from '../../tools/launcher/until';
 
 interface Relay {
   readonly url: string;
@@ -36,6 +38,7 @@ describe('channels of the TypeScript SDK', () => {
     port = (await scratch.start({ dataDir: await scratch.folder() })).port;
   });
   beforeEach(exposeNodeDispatcher);
+  afterEach(() => jest.restoreAllMocks());
   afterAll(async () => {
     for (const socket of sockets) socket.destroy();
     for (const server of servers) server.close();
@@ -154,6 +157,8 @@ describe('channels of the TypeScript SDK', () => {
     const client = new Client(relay.url, { token: null, retry: { maxRetries: 0 } });
     await becomeBusy(client, relay);
     const runs = client.runs('waited');
+    // On a busy machine, a request could otherwise become overdue.
+    jest.spyOn(performance, 'now').mockReturnValue(performance.now());
     const { frames } = relay;
     const sent = [];
     for (let count = 0; count < 30; count++) sent.push(await runs.send(`thread-${count}`, count));
@@ -162,7 +167,7 @@ describe('channels of the TypeScript SDK', () => {
     const controller = new AbortController();
     const aborted = runs.wait(sent[0]!.id, { signal: controller.signal });
     const waits = sent.map(({ id }) => runs.wait(id));
-    await client.get('busy', 'a');
+    await runs.get(sent[0]!.id);
     controller.abort(new Error('no longer needed'));
     await expect(aborted).rejects.toThrow('no longer needed');
     const direct = new Client(`http://127.0.0.1:${port}`, { token: null }).runs('waited');
@@ -191,22 +196,53 @@ describe('channels of the TypeScript SDK', () => {
     expect(heads).toHaveLength(2);
   });
 
-  test('wait for a run that they have just sent with one request', async () => {
+  test.each([
+    ['a get', (client: Client) => client.get('busy', 'a')],
+    ['an overdue send', (client: Client) => client.runs('stuck').send('first', 1)],
+  ])('put no request of runs behind %s', async (name, call) => {
     const relay = await startRelay();
     const client = new Client(relay.url, { token: null });
     await becomeBusy(client, relay);
+    const held: Buffer[] = [];
+    relay.onResponse = (bytes, isOnChannel) => (isOnChannel ? (held.push(bytes), Buffer.alloc(0)) : bytes);
+    const { frames } = relay;
+    const stuck = call(client);
+    await until('the held response', () => held.length > 0);
+    const clock = jest
+      .spyOn(performance, 'now')
+      .mockReturnValue(performance.now() + (name === 'a get' ? 0 : 300));
+    const sent = await client
+      .runs('stuck')
+      .send('second', 2)
+      .finally(() => clock.mockRestore());
+    expect([sent.input, relay.frames - frames]).toEqual([2, 1]);
+    for (const socket of sockets) socket.destroy();
+    relay.onResponse = (bytes) => bytes;
+    await stuck;
+  });
+
+  test('wait for a run that they have just sent with one request', async () => {
+    const relay = await startRelay();
+    const client = new Client(relay.url, { token: null, retry: { maxRetries: 0 } });
+    await becomeBusy(client, relay);
     const runs = client.runs('just-sent');
     const { id } = await runs.send('thread', 1);
+    const clock = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
     const statuses: string[] = [];
     relay.onResponse = (bytes) => (
       statuses.push(...(bytes.toString().match(/"status":"\w+"/g) ?? [])),
       bytes
     );
     const waiting = runs.wait(id);
-    await client.get('busy', 'a');
+    await runs.get('missing').catch(() => undefined);
     await new Client(`http://127.0.0.1:${port}`, { token: null }).runs('just-sent').stop(id);
     await waiting;
     expect(statuses).toEqual(['"status":"stopped"']);
+
+    const earlier = await runs.send('thread', 2);
+    clock.mockReturnValue(performance.now() + 2_000);
+    relay.onResponse = () => undefined;
+    await expect(runs.wait(earlier.id).finally(() => clock.mockRestore())).rejects.toThrow(ConnectionError);
   });
 
   test('are not requested from a gateway that changes no byte', async () => {

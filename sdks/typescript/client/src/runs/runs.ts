@@ -75,6 +75,8 @@ export interface EventsOptions {
 
 const PAGE_RUNS = 1_000;
 const REMEMBERED_RUNS = 1_000;
+/** A later wait begins with a request of its own, which reports an outage. */
+const JUST_SENT_MS = 1_000;
 
 function waitTimeoutError({ id, agent }: PendingRun | RunJson, seconds: number): WaitTimeoutError {
   const workers = agent === null ? 'its workers' : `the workers of agent ${JSON.stringify(agent)}`;
@@ -105,8 +107,8 @@ const byCreation = (a: RunJson, b: RunJson): number =>
 export class Runs<Input = unknown, Output = unknown> {
   private readonly routes: RunRoutes;
   private readonly retentionSeconds: number;
-  /** A wait for one of these runs needs no first request that finds it. */
-  private readonly lastSent = new Map<string, PendingRun>();
+  /** For a wait that follows a send, the response to the send replaces the first request. */
+  private readonly lastSent = new Map<string, PendingRun & { readonly sentMs: number }>();
 
   /** @internal */
   constructor(
@@ -153,7 +155,7 @@ export class Runs<Input = unknown, Output = unknown> {
     };
     const run = await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () => single.send(body));
     if (this.lastSent.size >= REMEMBERED_RUNS) this.lastSent.clear();
-    this.lastSent.set(id, { id, agent: run.agent, status: 'queued' });
+    this.lastSent.set(id, { id, agent: run.agent, status: 'queued', sentMs: performance.now() });
     return this.runOf(run);
   }
 
@@ -196,9 +198,12 @@ export class Runs<Input = unknown, Output = unknown> {
     const { single } = this;
     const sent = this.lastSent.get(id);
     this.lastSent.delete(id);
+    const isJustSent = sent !== undefined && performance.now() - sent.sentMs < JUST_SENT_MS;
     // Even without time to wait, a finished run is returned.
-    const run = sent && (timeoutSeconds ?? Infinity) >= 1 ? sent : await single.get(id);
-    if (timeoutSeconds === undefined) return this.runOf(await single.paused(run, signal));
+    const run = isJustSent && (timeoutSeconds ?? Infinity) >= 1 ? sent : await single.get(id);
+    // Node warns if the signal itself gets more than ten listeners.
+    if (timeoutSeconds === undefined)
+      return this.runOf(await single.paused(run, signal && AbortSignal.any([signal])));
     const timeout = new AbortController();
     const timer = setTimeout(
       () => timeout.abort(waitTimeoutError(run, timeoutSeconds)),

@@ -34,6 +34,8 @@ _SILENCE_SECONDS = 20.0
 # Servers of 0.3 ignore this preference.
 _PACKED_OUTPUT = "output=packed"
 _REMEMBERED_RUNS = 1_000
+# A later wait begins with a request of its own, which reports an outage.
+_JUST_SENT_SECONDS = 1.0
 _MAX_RECONNECT_DELAY = 10.0
 _PAGE_RUNS = 1_000
 # The server waits for whole seconds, so the rest of a timeout needs polling.
@@ -88,8 +90,8 @@ class Routes:
         self.reconnects = Retry(base_delay=transport.settings.retry.base_delay, max_delay=_MAX_RECONNECT_DELAY)
         # Paths below `/v1/stream/` belong to streams.
         self._root = f"{'/v1/%73tream' if ns.name == 'stream' else ns_path(ns.name)}/runs"
-        # The agents by the ids of runs. A wait for one of them needs no first request that finds it.
-        self._last_sent: dict[str, str | None] = {}
+        # The time and the agent of each run. For a wait that follows a send, they replace the first request.
+        self._last_sent: dict[str, tuple[float, str | None]] = {}
 
     def of(self, namespace: str) -> Routes:
         """Returns the routes of one namespace of the pattern."""
@@ -100,7 +102,7 @@ class Routes:
         run = self._run_of(await self._send(request._replace(headers={**request.headers, **trace_headers()})))
         if len(self._last_sent) >= _REMEMBERED_RUNS:
             self._last_sent.clear()
-        self._last_sent[run.id] = run.agent
+        self._last_sent[run.id] = time.monotonic(), run.agent
         return run
 
     async def get(self, id: str, wait_seconds: int = 0) -> Run:
@@ -154,10 +156,10 @@ class Routes:
         """Returns a run when it is waiting or finished. Once the run is known, it continues after an outage."""
         deadline = time.monotonic() + (math.inf if seconds is None else seconds)
         failures, runtime = 0, self.transport.runtime
+        sent, agent = self._last_sent.pop(id, (-math.inf, None))
+        is_just_sent = time.monotonic() - sent < _JUST_SENT_SECONDS
         # Even without time to wait, a finished run is returned.
-        was_sent = id in self._last_sent and (seconds is None or seconds >= 1)
-        agent = self._last_sent.pop(id, None)
-        run = None if was_sent else await self.get(id)
+        run = None if is_just_sent and (seconds is None or seconds >= 1) else await self.get(id)
         while run is None or run.status in ("queued", "running"):
             agent = agent if run is None else run.agent
             if (remaining := deadline - time.monotonic()) <= 0:
