@@ -30,6 +30,8 @@ export class Channel {
       if (this.running.has(undefined)) this.end();
       if (!this.isEnding) splitter.add(chunk);
     });
+    // Each large response adds listeners until it is sent.
+    socket.setMaxListeners(socket.getMaxListeners() + SERVER_LIMITS.channelRequests);
     socket.on('drain', () => socket.resume());
     socket.on('end', () => this.abandon());
     socket.on('close', () => this.abandon());
