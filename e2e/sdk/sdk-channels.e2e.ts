@@ -178,6 +178,21 @@ describe('channels of the TypeScript SDK', () => {
     expect([relay.openings, sockets.length]).toEqual([1, connections]);
   });
 
+  test('leave a large run to HTTP, so that it delays no other response', async () => {
+    const relay = await startRelay();
+    const client = new Client(relay.url, { token: null });
+    const runs = client.runs('large');
+    const { id, input } = await runs.send('thread', 'x'.repeat(100_000));
+    await becomeBusy(client, relay);
+    const onChannel: number[] = [];
+    relay.onResponse = (bytes, isOnChannel) => (isOnChannel && onChannel.push(bytes.length), bytes);
+    const waiting = runs.wait(id);
+    await runs.stop(id);
+    expect(await waiting).toMatchObject({ status: 'stopped', input });
+    expect(await runs.get(id)).toMatchObject({ status: 'stopped', input });
+    expect(new Set(onChannel.map((bytes) => bytes < 1_000))).toEqual(new Set([true]));
+  });
+
   test('carry one request at a time, and no runs, to a node that announces no numbers', async () => {
     const relay = await startRelay();
     const heads: string[] = [];
@@ -191,7 +206,7 @@ describe('channels of the TypeScript SDK', () => {
     await becomeBusy(client, relay);
     const { id } = await client.runs('older').send('thread', 1);
     await client.runs('older').get(id);
-    expect(heads.map((head) => JSON.parse(head).length)).toEqual([2]);
+    expect(heads.map((head) => (JSON.parse(head) as unknown[]).length)).toEqual([2]);
     await Promise.all(['x', 'y'].map((ns) => client.put(ns, { id: 'a' })));
     expect(heads).toHaveLength(2);
   });

@@ -1,11 +1,13 @@
 import type { Socket } from 'node:net';
 import type { Credentials } from '../../auth';
+import { SERVER_LIMITS } from '../../config/server-limits';
 import { DecodedRequest, type Pipeline } from '../../pipeline';
 import { requestIdOf, type StandingHeaders } from '../client-errors';
 import type { Exchange } from './exchange';
 import { encodeResponse, type RequestFrame } from './frames';
 
 const NO_BODY = new Uint8Array(0);
+const MISDIRECTED_REQUEST = 421;
 
 /** A request on a channel, and its response. */
 export class FramedRequest extends DecodedRequest {
@@ -47,7 +49,12 @@ export class FramedRequest extends DecodedRequest {
     return this;
   }
 
-  protected respond(body: Uint8Array = NO_BODY): void {
+  protected respond(whole: Uint8Array = NO_BODY): void {
+    // A large response would delay those behind it, and many of them would exceed the limit of unsent bytes.
+    const mayBeRepeated = this.exchange.number !== undefined && this.method === 'GET';
+    const isWithheld = mayBeRepeated && whole.length > SERVER_LIMITS.frameBytes;
+    const body = isWithheld ? NO_BODY : whole;
+    if (isWithheld) this.status = MISDIRECTED_REQUEST;
     this.responseBytes = body.length;
     this.exchange.respond(encodeResponse(this.status, this.responseHeaders, body, this.exchange.number));
     this.pipeline.report(this, this.status);

@@ -7,6 +7,7 @@ const REQUESTS_BEFORE_CHANNEL = 16;
 const MAX_CHANNELS = 20;
 const MAX_NODES = 1_000;
 const REFUSAL_MS = 600_000;
+const MISDIRECTED_REQUEST = 421;
 
 /** Paths below `/v1/stream` can also name a stream, which depends on their headers. */
 const ROUTE = /^\/v1\/(?!stream\/|~)[^/?]+\/(?:(objects\/)[^/?]+|objects|batch|query|calls)(?:\?|$)/;
@@ -68,11 +69,24 @@ class ChannelPool implements Transport {
     for (const channel of this.channels) {
       const response = channel.send(request, isOfRuns(request));
       if (response === 'unfit') return this.http.handleRequest(request);
-      if (response !== 'full') return response;
+      if (response === 'full') continue;
+      return request.method === 'GET' && isOfRuns(request) ? this.completed(request, response) : response;
     }
     return this.http.handleRequest(request).then((response) => {
       if (openings === this.openings) this.respondedByHttp(response);
       return response;
+    });
+  }
+
+  /** A node leaves a large run to HTTP. Its wait is over by then, so the second request has none. */
+  private async completed(request: HttpRequest, pending: Promise<HttpResponse>): Promise<HttpResponse> {
+    const response = await pending;
+    if (response.status !== MISDIRECTED_REQUEST) return response;
+    const withoutWait = (target: string): string => target.replace(/\?wait_seconds=\d+$/, '');
+    return this.http.handleRequest({
+      ...request,
+      path: withoutWait(request.path),
+      url: withoutWait(request.url),
     });
   }
 
