@@ -89,12 +89,15 @@ function loseOnChannels(): () => void {
   exposeNodeDispatcher();
   const send = Reflect.get(Channel.prototype, 'send');
   let responses = 0;
-  jest.spyOn(Channel.prototype, 'send').mockImplementation(async function (this: Channel, frame, request) {
-    const response = await send.call(this, frame, request);
-    const isShared = response.status === 200 && Buffer.from(frame).includes('/calls"');
-    if (!isShared || responses++ % LOST_EVERY > 0) return response;
-    this.close();
-    throw new Error('the response was lost');
+  jest.spyOn(Channel.prototype, 'send').mockImplementation(function (this: Channel, request, isOfRuns) {
+    const sent = send.call(this, request, isOfRuns);
+    if (typeof sent === 'string') return sent;
+    return sent.then((response) => {
+      const isShared = response.status === 200 && request.path.endsWith('/calls');
+      if (!isShared || responses++ % LOST_EVERY > 0) return response;
+      (Reflect.get(this, 'socket') as { destroy(): void }).destroy();
+      throw new Error('the response was lost');
+    });
   });
   return () => expect(responses).toBeGreaterThan(0);
 }

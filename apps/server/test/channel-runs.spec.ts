@@ -18,6 +18,8 @@ const claim = (number?: number): Buffer => post('/claim', { owner: 'w', ttl: 60,
 const wait = (id: string, number: number): Buffer =>
   frameOf(['GET', `/v1/demo/runs/${id}?wait_seconds=60`, HEADERS, number]);
 
+const idIn = (text: string) => (JSON.parse(text) as { id: string }).id;
+
 async function open() {
   const test = await startTestServer({ CAP_KEY_ACTIVE: KEY });
   return { test, channel: await TestChannel.open(test.server.httpPort) };
@@ -28,11 +30,12 @@ it('serves a whole run on one channel, while its caller waits', async () => {
   expect(await channel.send(send('a', 1))).toMatchObject({ status: 200, number: 1 });
   const claimed = await channel.send(Buffer.concat([wait('a', 2), claim(3)]));
   expect(claimed.number).toBe(3);
-  const [{ lease }] = JSON.parse(claimed.text);
+  const [{ lease }] = JSON.parse(claimed.text) as [{ lease: { token: number } }];
   const end = { type: 'done', output: 42 };
   channel.socket.write(post('/reports', { reports: [{ run: 'a', token: lease.token, seq: 0, end }] }, 4));
   const responses = [await channel.response(), await channel.response()];
-  const bodyOf = (wanted: number) => JSON.parse(responses.find(({ number }) => number === wanted)!.text);
+  const bodyOf = (wanted: number): unknown =>
+    JSON.parse(responses.find(({ number }) => number === wanted)!.text);
   expect(bodyOf(2)).toMatchObject({ status: 'done', output: 42 });
   expect(bodyOf(4)).toMatchObject([{ status: 200 }]);
 });
@@ -45,7 +48,7 @@ it.each([1, 7, 9, 300])('reads frames that arrive in pieces of %i bytes', async 
     await new Promise(setImmediate);
   }
   const responses = [await channel.response(), await channel.response()];
-  expect(responses.map(({ number, text }) => [number, JSON.parse(text).id]).sort()).toEqual([
+  expect(responses.map(({ number, text }) => [number, idIn(text)]).sort()).toEqual([
     [1, 'a'],
     [2, 'b'],
   ]);
@@ -71,7 +74,7 @@ it('sends no response to a cancelled request, and accepts its number again', asy
   const { channel } = await open();
   await channel.send(send('a', 1));
   const response = await channel.send(Buffer.concat([wait('a', 2), frameOf([2]), send('b', 2)]));
-  expect([response.number, JSON.parse(response.text).id]).toEqual([2, 'b']);
+  expect([response.number, idIn(response.text)]).toEqual([2, 'b']);
 });
 
 const get = (number: number, padding = ''): Buffer =>

@@ -6,7 +6,7 @@ const QUESTION = /^\{\s*"type"\s*:\s*"waiting"/;
 
 /**
  * Adds `outcome` to the events of the questions that accept no more answers, so that a reloaded page doesn't offer them.
- * An event of its own would shift the offsets that workers count, and readers of 0.3 would take it for the end.
+ * An event of its own would shift the offsets that workers count, and readers of 0.3 would mistake it for the end.
  */
 export function withOutcomes(events: readonly NumberedEvent[], run: StoredRun): readonly NumberedEvent[] {
   return events.map((event) => {
