@@ -122,7 +122,11 @@ test(`runs keep their promises during faults (seed ${SEED})`, async () => {
       const effects = [typescript, asynchronous, blocking].flatMap((one) => one.worker.effects);
       for (const [at, id] of threads.entries()) {
         const events = await follow(runs, id, Infinity);
-        expect(await readers[at]).toEqual(events);
+        // A live reader may get a question before its answer, and then without `outcome`.
+        const answered = (await readers[at])?.map((event) =>
+          event.type === 'waiting' ? { ...event, data: { outcome: 'answered', ...event.data } } : event,
+        );
+        expect(answered).toEqual(events);
         expect(events.at(-1)).toMatchObject({ data: { status: 'done' } });
         const words = validOutput(events).map(({ data }) => (data as string[])[0]);
         expect({ fault, id, words }).toEqual({ fault, id, words: [...WORDS, 'paid'] });
