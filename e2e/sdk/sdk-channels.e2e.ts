@@ -143,7 +143,7 @@ describe('channels of the TypeScript SDK', () => {
       'HTTP/1.1 405 No\r\ncontent-length: 0',
       1,
     ],
-    ['opens them at another node', /(?<=channel-requests: \d+\r\nx-agentstate-instance: )\S+/, 'other', 1],
+    ['opens them at another node', /(?<=channel: 1\r\nx-agentstate-instance: )\S+/, 'other', 1],
     ['is an older node', /x-agentstate-direct: 1\r\n/, '', 0],
   ])('are not used if the endpoint %s', async (_, pattern, replacement, openings) => {
     const relay = await startRelay();

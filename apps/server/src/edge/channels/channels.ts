@@ -10,7 +10,8 @@ import { Channel, type FrameHandler } from './channel';
 
 /** The target of the request that opens a channel. The port is the version of the frames. */
 const TARGET = 'agentstate-channel:1';
-const ACCEPTED = `HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\nx-agentstate-channel-requests: ${SERVER_LIMITS.channelRequests}\r\n`;
+const ACCEPTED = 'HTTP/1.1 200 OK\r\nx-agentstate-channel: 1\r\n';
+const MAX_REQUESTS = `x-agentstate-channel-requests: ${SERVER_LIMITS.channelRequests}\r\n`;
 /** A channel would hide its requests from the rules and logs of a gateway. */
 const GATEWAY_HEADERS = ['forwarded', 'via', 'x-forwarded-for'] as const;
 
@@ -65,7 +66,7 @@ export class Channels {
     this.open.add(channel);
     socket.once('close', () => this.open.delete(channel));
     this.timer ??= setInterval(() => this.closeIdle(), SERVER_LIMITS.checkIntervalMs).unref();
-    socket.write(`${ACCEPTED}x-agentstate-instance: ${this.options.instance()}\r\n\r\n`);
+    socket.write(`${ACCEPTED}x-agentstate-instance: ${this.options.instance()}\r\n${MAX_REQUESTS}\r\n`);
   }
 
   private refusal({ url, headers }: IncomingMessage): StateError | undefined {
