@@ -116,7 +116,7 @@ def test_output_is_stored_before_a_result_and_after_a_flush(runs, serving):
             counts.append(len(stored))
         return counts
 
-    with serving(handle, lambda reports: stored.extend(reports[0]["events"])):
+    with serving(handle, lambda reports: stored.extend(reports[0].get("events", []))):
         assert runs.wait(runs.send("thread", None).id).output == [3, 6]
 
 
@@ -130,7 +130,7 @@ def test_a_full_buffer_makes_emit_wait(runs, serving):
             unsent.append(count - len(stored))
         return max(unsent)
 
-    with serving(handle, lambda reports: stored.extend(reports[0]["events"])):
+    with serving(handle, lambda reports: stored.extend(reports[0].get("events", []))):
         assert runs.wait(runs.send("thread", None).id).output <= 3
 
 
