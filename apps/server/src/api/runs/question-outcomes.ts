@@ -2,6 +2,8 @@ import { parseExactJson, stringifyExactJson } from '#contracts';
 import type { StoredRun } from '#state-machine';
 import type { NumberedEvent } from './event-position';
 
+type Outcome = 'answered' | 'unanswered';
+
 const QUESTION = /^\{\s*"type"\s*:\s*"waiting"/;
 
 /**
@@ -9,19 +11,24 @@ const QUESTION = /^\{\s*"type"\s*:\s*"waiting"/;
  * An event of its own would shift the offsets that workers count, and readers of 0.3 would mistake it for the end.
  */
 export function withOutcomes(events: readonly NumberedEvent[], run: StoredRun): readonly NumberedEvent[] {
+  let outcomes: ReadonlyMap<string, Outcome> | undefined;
   return events.map((event) => {
     if (!QUESTION.test(event.json)) return event;
     const fields = parseExactJson(event.json) as { readonly data?: { readonly id?: unknown } | null };
     const id = fields.data?.id;
-    const outcome = typeof id === 'string' ? outcomeOf(run, id) : undefined;
+    if (typeof id !== 'string') return event;
+    outcomes ??= outcomesOf(run);
+    const outcome = outcomes.get(id) ?? (run.isFinished ? 'unanswered' : undefined);
     if (outcome === undefined) return event;
     return { id: event.id, json: stringifyExactJson({ ...fields, data: { ...fields.data, outcome } }) };
   });
 }
 
 /** A question that the handler has only dropped has none, because it can be opened again without another event. */
-function outcomeOf(run: StoredRun, question: string): 'answered' | 'unanswered' | undefined {
-  if (run.answers.some(({ id }) => id === question)) return 'answered';
-  const hasTimedOut = run.unanswered.some((one) => one.id === question && one.timed_out);
-  return hasTimedOut || run.isFinished ? 'unanswered' : undefined;
+function outcomesOf(run: StoredRun): ReadonlyMap<string, Outcome> {
+  const outcomes = new Map<string, Outcome>();
+  for (const { id, timed_out: hasTimedOut } of run.unanswered)
+    if (hasTimedOut) outcomes.set(id, 'unanswered');
+  for (const { id } of run.answers) outcomes.set(id, 'answered');
+  return outcomes;
 }
