@@ -43,7 +43,7 @@ export function readRuns(reader: ByteReader): RunsCommand {
   throw new CodecError('unknown action of runs');
 }
 
-/** A reviver would make `JSON.parse` ten times slower. */
+/** A reviver would make `JSON.parse` much slower. */
 function insertTexts(value: unknown, texts: readonly string[]): void {
   if (typeof value !== 'object' || value === null) return;
   if (Array.isArray(value)) {

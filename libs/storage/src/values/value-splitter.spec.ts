@@ -149,7 +149,7 @@ test.each(['together', 'one by one'])(
   },
 );
 
-test('the mover shares a compressed member by itself', async () => {
+test('the mover shares a compressed member automatically', async () => {
   const text = numbers(0, 2_000).join(' is followed by ');
   for (const step of numbers(0, 20)) put('a', { step, text });
   applyLog();
