@@ -19,7 +19,7 @@ RUN node tools/run.mjs program \
  && mv LICENSE bin /image/app/
 
 FROM ${NODE_IMAGE} AS program
-ARG VERSION=0.3.0
+ARG VERSION=0.4.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="AgentState" \
       org.opencontainers.image.description="A clustered, multi-region state store for AI agents, with live watches" \

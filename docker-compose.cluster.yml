@@ -2,7 +2,7 @@
 #   npm run keys && docker compose -f docker-compose.cluster.yml up -d
 # The nodes listen on ports 8081, 8082 and 8083. Each of them accepts all requests.
 x-node: &node
-  image: ${AGENTSTATE_SERVER_IMAGE:-agentstate-server:0.3.0}
+  image: ${AGENTSTATE_SERVER_IMAGE:-agentstate-server:0.4.0}
   build:
     context: .
     target: agentstate-server

@@ -2,7 +2,7 @@
 # `openssl rand -base64 32`. Then run `docker compose up -d`.
 services:
   agentstate:
-    image: ${AGENTSTATE_SERVER_IMAGE:-agentstate-server:0.3.0}
+    image: ${AGENTSTATE_SERVER_IMAGE:-agentstate-server:0.4.0}
     build:
       context: .
       target: agentstate-server

@@ -133,7 +133,7 @@ from .tokens import TokenLimits, derive_token
 from .watch import AsyncWatch, Watch
 from .work import AsyncWork, AsyncWorkHandler, Work, WorkHandler, WorkResult
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "AgentStateError",
