@@ -7,6 +7,7 @@ import threading
 import uuid
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from contextvars import Context, copy_context
 from typing import Any
 
 from agentstate import AsyncClient, Client, Run
@@ -19,6 +20,17 @@ class Pool:
     def __init__(self) -> None:
         self.prefix = f"{uuid.uuid4()}/"
         self.pattern = f"{self.prefix}*"
+        self._first_context: Context | None = None
+
+    def behind_shared_task(self, handler: Callable[[Any], Any]) -> Callable[[Any], Any]:
+        """Calls an async handler in the context of the first run, as a task that this run has started would."""
+
+        async def handle(run: Any) -> Any:
+            if self._first_context is None:
+                self._first_context = copy_context()
+            return await self._first_context.run(asyncio.ensure_future, handler(run))
+
+        return handle
 
     @asynccontextmanager
     async def serving(self, client: Client | AsyncClient, handler: Callable[[Any], Any]) -> AsyncIterator[None]:

@@ -5,14 +5,14 @@ from agentstate_claude_agent_sdk import AgentStateSessionStore
 from pools import Pool
 
 
-async def test_a_store_follows_the_run():
+async def test_a_store_stays_with_its_run_in_any_context():
     async with AsyncClient() as client:
         pool, key = Pool(), {"project_key": "project", "session_id": "session"}
         store = AgentStateSessionStore(client, pool.pattern)
 
         async def handle(run):
-            await store.append(key, [{"type": "note", "uuid": run.input[-1], "text": run.input}])
-            return [entry["text"] for entry in await store.load(key)]
+            await store.for_run(run).append(key, [{"type": "note", "uuid": run.input[-1], "text": run.input}])
+            return [entry["text"] for entry in await store.for_run(run).load(key)]
 
-        async with pool.serving(client, handle):
+        async with pool.serving(client, pool.behind_shared_task(handle)):
             assert await pool.outputs() == [["a1", "a2"], ["b1", "b2"]]

@@ -7,13 +7,14 @@ from google.genai.types import Content, Part
 from pools import Pool
 
 
-async def test_sessions_and_memories_follow_the_run():
+async def test_sessions_and_memories_stay_with_their_run_in_any_context():
     async with AsyncClient() as client:
         pool, user = Pool(), {"app_name": "app", "user_id": "ada"}
-        sessions = AgentStateSessionService(client, namespace=pool.pattern)
-        memory = AgentStateMemoryService(client, namespace=pool.pattern)
+        all_sessions = AgentStateSessionService(client, namespace=pool.pattern)
+        all_memory = AgentStateMemoryService(client, namespace=pool.pattern)
 
         async def handle(run):
+            sessions, memory = all_sessions.for_run(run), all_memory.for_run(run)
             session = await sessions.get_session(**user, session_id=run.thread)
             session = session or await sessions.create_session(**user, session_id=run.thread)
             content = Content(role="user", parts=[Part(text=f"note {run.input}")])
@@ -22,5 +23,5 @@ async def test_sessions_and_memories_follow_the_run():
             found = await memory.search_memory(**user, query="note")
             return sorted(entry.content.parts[0].text for entry in found.memories)
 
-        async with pool.serving(client, handle):
+        async with pool.serving(client, pool.behind_shared_task(handle)):
             assert await pool.outputs() == [["note a1", "note a2"], ["note b1", "note b2"]]

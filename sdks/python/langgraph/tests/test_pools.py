@@ -7,7 +7,7 @@ from contextvars import copy_context
 from typing import Annotated, TypedDict
 
 import pytest
-from agentstate import ApiError, ConfigurationError, current_run
+from agentstate import ApiError, AsyncClient, ConfigurationError, current_run
 from agentstate_langgraph import AgentStateSaver, AgentStateStore, run_graph
 from langchain_core.runnables import RunnableLambda
 from langgraph.cache.memory import InMemoryCache
@@ -132,3 +132,17 @@ async def test_the_cache_of_a_graph_that_a_node_creates_separates_tenants(either
     builder = StateGraph(State).add_node("inner", inner).add_edge(START, "inner")
     async with pool.serving(either, run_graph(builder.compile(AgentStateSaver(either, pool.pattern)))):
         assert [(await pool.turn(tenant, {"said": []})).output["cached"] for tenant in "ab"] == ["a", "b"]
+
+
+async def test_behind_a_shared_task_a_graph_stores_its_checkpoints_in_its_own_tenant(client):
+    pool = Pool()
+    saver = AgentStateSaver(client, pool.pattern)
+    builder = StateGraph(State).add_node("idle", lambda state: {}).add_edge(START, "idle")
+
+    async def handle(run):
+        graph = builder.compile(saver.for_run(run) if run.input else saver)
+        return (await graph.ainvoke({"said": [run.input]}, {"configurable": {"thread_id": "own"}}))["said"]
+
+    async with AsyncClient() as worker, pool.serving(worker, pool.behind_shared_task(handle)):
+        assert await pool.outputs() == [["a1", "a2"], ["b1", "b2"]]
+        assert "for_run(run)" in (await pool.turn("b", "")).error

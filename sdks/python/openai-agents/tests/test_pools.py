@@ -32,16 +32,27 @@ async def test_a_served_agent_has_the_session_of_its_tenant():
             assert await pool.outputs() == ["a1 a2", "b1 b2"]
 
 
-async def test_a_session_follows_the_run_or_fails_it():
+async def test_a_session_stays_with_its_run_in_any_context():
     async with AsyncClient() as client:
         pool = Pool()
-        following = AgentStateSession(client, "notes", namespace=pool.pattern)
+        notes = AgentStateSession(client, "notes", namespace=pool.pattern)
 
         async def handle(run):
-            session = following if run.input else AgentStateSession(client, "notes")
+            session = notes.for_run(run)
             await session.add_items([{"role": "user", "content": run.input}])
             return [item["content"] for item in await session.get_items()]
 
-        async with pool.serving(client, handle):
+        async with pool.serving(client, pool.behind_shared_task(handle)):
             assert await pool.outputs() == [["a1", "a2"], ["b1", "b2"]]
-            assert f"pass namespace={pool.pattern!r}" in (await pool.turn("a", "")).error
+
+
+async def test_a_session_that_could_mix_tenants_fails_the_run():
+    async with AsyncClient() as client:
+        pool = Pool()
+
+        async def handle(run):
+            await AgentStateSession(client, "notes", namespace=run.input).add_items([{"role": "user", "content": "hi"}])
+
+        async with pool.serving(client, handle):
+            assert f"pass namespace={pool.pattern!r}" in (await pool.turn("a", "fixed")).error
+            assert "for_run(run)" in (await pool.turn("a", pool.pattern)).error

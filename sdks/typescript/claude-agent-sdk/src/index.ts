@@ -4,6 +4,7 @@ import {
   type Erasure,
   type ErasureOptions,
   type Namespace,
+  type RunContext,
   type StoredObject,
 } from '@agentstate/client';
 import {
@@ -35,8 +36,8 @@ const SUMMARY_CHARACTERS = 32_768;
 /** Options of {@link AgentStateSessionStore}. */
 export interface AgentStateSessionStoreOptions {
   /**
-   * The namespace of the transcripts. Default `claude-agent-sdk`. With a pattern, such as `t/eu/*`, each call uses the namespace of
-   * the current run, and a call outside a run throws.
+   * The namespace of the transcripts. Default `claude-agent-sdk`. With a pattern, such as `t/eu/*`, use the result of
+   * {@link AgentStateSessionStore.forRun}; a direct call throws.
    */
   readonly namespace?: string;
   /** Lets all tenants of a pool use this one namespace. Default: a pool's run in another namespace fails. */
@@ -61,7 +62,7 @@ interface TranscriptIndex {
 
 /** Stores the transcripts of the Claude Agent SDK, so that any machine can resume them. Pass it as `sessionStore`. */
 export class AgentStateSessionStore implements SessionStore {
-  private readonly tenants: NamespaceScope<SessionLogs>;
+  private tenants: NamespaceScope<SessionLogs>;
   private readonly order = new CallOrder();
   /** By namespace and prefix, least recently used first. */
   private readonly indexes = new Map<string, TranscriptIndex>();
@@ -73,7 +74,21 @@ export class AgentStateSessionStore implements SessionStore {
     const { namespace = 'claude-agent-sdk', ttlMinutes, shared } = options;
     const create = (name: string): SessionLogs =>
       new SessionLogs(client, name, { framework: 'claude-agent-sdk', ttlMinutes });
-    this.tenants = new NamespaceScope(namespace, create, { subject: 'session store', shared });
+    this.tenants = new NamespaceScope(namespace, create, {
+      subject: 'session store',
+      shared,
+      fenced: (logs, lease) => logs.fencedBy(lease),
+    });
+  }
+
+  /**
+   * Returns this store for a run. With a pattern, the result uses the run's namespace, in any async context. Throws `RunFailed`
+   * if the run is outside the pattern, or would share a namespace with other tenants.
+   */
+  forRun(run: RunContext): AgentStateSessionStore {
+    const bound = Object.create(this) as AgentStateSessionStore;
+    bound.tenants = this.tenants.forRun(run);
+    return this.tenants.isPattern ? bound : this;
   }
 
   private get logs(): SessionLogs {

@@ -1,4 +1,5 @@
 // Goal: the store keeps the SDK's contract, also with many writers and odd input. Method: use it against a real node.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -242,9 +243,15 @@ test('one store serves the tenants of a pool, even if one is a fork of the other
   onTestFinished(() => stop.abort());
   const storeOf = (name: string) => new AgentStateSessionStore(client, { namespace: `${namespace}/${name}` });
   const store = storeOf('*');
-  void client
-    .runs<string>(`${namespace}/*`)
-    .serve(({ input }) => store.append(KEY, entries(input)), { signal: stop.signal });
+  // Like p-queue, it calls each job in the async context of an earlier one.
+  let inQueue: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
+  void client.runs<string>(`${namespace}/*`).serve(
+    (run) => {
+      inQueue ??= AsyncLocalStorage.snapshot();
+      return inQueue(() => store.forRun(run).append(KEY, entries(run.input)));
+    },
+    { signal: stop.signal },
+  );
   const append = async (name: string, uuid: string) => {
     const runs = client.runs(`${namespace}/${name}`);
     await runs.wait((await runs.send('t', uuid)).id);
@@ -256,5 +263,5 @@ test('one store serves the tenants of a pool, even if one is a fork of the other
   await append('b', 'second');
   expect(await storeOf('a').load(KEY)).toEqual(entries('first', 'second'));
   expect(await storeOf('b').load(KEY)).toEqual(entries('first', 'own', 'second'));
-  await expect(store.load(KEY)).rejects.toThrow('only in a run');
+  await expect(store.load(KEY)).rejects.toThrow('forRun(run)');
 });

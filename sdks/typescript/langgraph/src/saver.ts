@@ -1,5 +1,12 @@
 import { randomUUID } from 'node:crypto';
-import { Client, type Erasure, type ErasureOptions, type Fence, type Runs } from '@agentstate/client';
+import {
+  Client,
+  type Erasure,
+  type ErasureOptions,
+  type Fence,
+  type RunContext,
+  type Runs,
+} from '@agentstate/client';
 import { CallOrder, endRuns, NamespaceScope } from '@agentstate/client/session-log';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import {
@@ -65,8 +72,8 @@ const SPECIAL_INDEXES = new Map(Object.entries(WRITES_IDX_MAP));
 /** Options of {@link AgentStateSaver}. */
 export interface SaverOptions {
   /**
-   * The AgentState namespace of all threads. Default `langgraph`. With a pattern, such as `t/eu/*`, each call uses the namespace of
-   * the current run, and a call outside a run throws.
+   * The AgentState namespace of all threads. Default `langgraph`. With a pattern, such as `t/eu/*`, serve the graph with `runGraph`,
+   * or use the result of {@link AgentStateSaver.forRun}; a direct call throws.
    */
   readonly namespace?: string;
   /** Lets all tenants of a pool use this one namespace. Default: a pool's run in another namespace fails. */
@@ -98,7 +105,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   /** Creates a checkpointer from a client, or from the URL of a node. It needs no setup. */
   constructor(client: Client | string, options: SaverOptions = {}) {
     super();
-    const { namespace = 'langgraph', serde, ttlMinutes, keepLast } = options;
+    const { namespace = 'langgraph', serde, ttlMinutes, keepLast, shared } = options;
     if (keepLast !== undefined) checkCount('keepLast', keepLast);
     this.options = { ...options };
     this.client = typeof client === 'string' ? new Client(client) : client;
@@ -107,12 +114,21 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const ownType = async (): Promise<string> => (await this.serde.dumpsTyped({}))[0];
     const expiry = new Expiry(ttlMinutes);
     const recent = new RecentCheckpoints();
-    this.tenants = this.scopeFor(namespace, (name) => {
+    const create = (name: string): Tenant => {
       const objects = new ThreadObjects(this.client, this.client.namespace(name));
       const checkpoints = new Checkpoints(new Heads(objects, expiry, ownType), recent);
-      const backfill = new Backfill(checkpoints, (found) => this.describe(found));
-      return { checkpoints, backfill, order: new CallOrder(), written: new WrittenMessages() };
-    });
+      const backfill = new Backfill(checkpoints, (found) =>
+        this.withScope(this.tenants.boundTo(name, tenant)).describe(found),
+      );
+      const tenant: Tenant = {
+        checkpoints,
+        backfill,
+        order: new CallOrder(),
+        written: new WrittenMessages(),
+      };
+      return tenant;
+    };
+    this.tenants = new NamespaceScope(namespace, create, { subject: 'checkpointer', shared });
   }
 
   /** The AgentState namespace of all threads, or the pattern. */
@@ -124,8 +140,20 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     return this.tenants.current.checkpoints;
   }
 
-  private scopeFor(namespace: string, create: (namespace: string) => Tenant): NamespaceScope<Tenant> {
-    return new NamespaceScope(namespace, create, { subject: 'checkpointer', shared: this.options.shared });
+  /**
+   * Returns this checkpointer for a run. With a pattern, the result uses the run's namespace, in any async context. Throws `RunFailed`
+   * if the run is outside the pattern, or would share a namespace with other tenants.
+   */
+  forRun(run: RunContext): AgentStateSaver {
+    return this.withScope(this.tenants.forRun(run));
+  }
+
+  /** Without a pattern, there is only one tenant. */
+  private withScope(tenants: NamespaceScope<Tenant>): AgentStateSaver {
+    if (!this.tenants.isPattern) return this;
+    const bound = Object.create(this) as AgentStateSaver;
+    bound.tenants = tenants;
+    return bound;
   }
 
   /** Creates a checkpointer from the URL of a node. */
@@ -514,11 +542,11 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const saver = new AgentStateSaver(this.client, { ...this.options, serde: this.serde });
     const owned = new ThreadObjects(this.client, objects.namespace, ownership);
     const checkpoints = new Checkpoints(new Heads(owned, heads.expiry, heads.ownType), recent);
-    saver.tenants = this.scopeFor(objects.namespace.name, () => ({
+    saver.tenants = this.tenants.boundTo(objects.namespace.name, {
       ...tenant,
       checkpoints,
       written: new WrittenMessages(),
-    }));
+    });
     saver.plainSerde = this.plainSerde;
     return saver;
   }

@@ -1,4 +1,4 @@
-import { Client, ConfigurationError, type RunContext } from '@agentstate/client';
+import { Client, type RunContext } from '@agentstate/client';
 import { CallOrder, NamespaceScope } from '@agentstate/client/session-log';
 import {
   BaseStore,
@@ -57,9 +57,7 @@ interface Tenant {
 
 /** A LangGraph store: JSON items in hierarchical namespaces, shared by all threads. */
 export class AgentStateStore extends BaseStore {
-  private readonly tenants: NamespaceScope<Tenant>;
-  /** Set in the result of `forRun`. */
-  private bound: Tenant | undefined;
+  private tenants: NamespaceScope<Tenant>;
 
   /** Creates a store from a client, or from the URL of a node. */
   constructor(
@@ -77,16 +75,15 @@ export class AgentStateStore extends BaseStore {
       pageEnds: new Map(),
     });
     const { namespace = 'langgraph-store', shared } = options;
-    this.tenants = new NamespaceScope(namespace, create, { subject: 'store', shared });
+    this.tenants = new NamespaceScope(namespace, create, {
+      subject: 'store',
+      shared,
+      fenced: (tenant, lease) => ({ ...tenant, items: new Items(tenant.items.objects.fencedBy(lease)) }),
+    });
   }
 
-  /** The async context can't select the tenant: a shared queue calls a job in the context of another run. */
   private get tenant(): Tenant {
-    if (this.bound) return this.bound;
-    if (!this.tenants.isPattern) return this.tenants.current;
-    throw new ConfigurationError(
-      `the store has the pattern "${this.tenants.name}", so a direct call has no tenant; use config.store in a node, store.forRun(run) in a handler, or a store with a tenant's namespace outside a run`,
-    );
+    return this.tenants.current;
   }
 
   private get items(): Items {
@@ -98,16 +95,13 @@ export class AgentStateStore extends BaseStore {
   }
 
   /**
-   * Returns the store for a run. With a pattern, it stays in that run's namespace, whichever async context calls it. Throws
-   * `RunFailed` if the run must not use this store.
+   * Returns this store for a run. With a pattern, the result uses the run's namespace, in any async context. Throws `RunFailed`
+   * if the run is outside the pattern, or would share a namespace with other tenants.
    */
   forRun(run: RunContext): AgentStateStore {
-    const tenant = this.tenants.stateOf(run);
-    if (!this.tenants.isPattern) return this;
-    const store = Object.create(this) as AgentStateStore;
-    // The lease keeps a pool's handler from writing to a tenant that was removed while it worked.
-    store.bound = { ...tenant, items: new Items(tenant.items.objects.fencedBy(run.lease)) };
-    return store;
+    const bound = Object.create(this) as AgentStateStore;
+    bound.tenants = this.tenants.forRun(run);
+    return this.tenants.isPattern ? bound : this;
   }
 
   /** Creates a store from the URL of a node. */
@@ -120,8 +114,7 @@ export class AgentStateStore extends BaseStore {
    * index ready. With any other, they build it for a search. With a pattern, it does nothing before `forRun`.
    */
   async setup(): Promise<void> {
-    const hasNamespace = !this.tenants.isPattern || this.bound !== undefined;
-    if (this.options.index && hasNamespace) await this.vectors.setup();
+    if (this.options.index && !this.tenants.isPattern) await this.vectors.setup();
   }
 
   /** Creates or replaces an item. `ttl` is in minutes; with `null`, the item never expires. */

@@ -49,7 +49,7 @@ test('the checkpoints, memories and cached results of tenants stay apart', async
   ]);
   const own = graphOf(`${prefix}b`, {});
   expect((await own.getState(THREAD)).values).toEqual({ cached: 'b 2', remembered: ['b'] });
-  await expect(graph.getState(THREAD)).rejects.toThrow(/only in a run.*namespace/);
+  await expect(graph.getState(THREAD)).rejects.toThrow(/forRun.*outside a run.*namespace/);
 });
 
 test('a node that outlasts the removal of its tenant stores no memory', async () => {
@@ -114,6 +114,29 @@ test.each([
   const keysOf = async (name: string): Promise<string[]> =>
     (await new AgentStateStore(client, { namespace: prefix + name }).search(['notes'])).map(({ key }) => key);
   expect([await keysOf('a'), await keysOf('b'), output]).toMatchObject([[], keys, { cached: outcome }]);
+});
+
+test('behind a shared queue, a graph stores its checkpoints in its own tenant, or fails', async () => {
+  const saver = new AgentStateSaver(client, { namespace: `${prefix}*` });
+  const builder = new StateGraph(State).addNode('idle', () => ({})).addEdge(START, 'idle');
+  const own = { configurable: { thread_id: 'own' } };
+  let inQueue: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
+  work(
+    `${prefix}*`,
+    (run) => {
+      const checkpointer = run.namespace.endsWith('unbound') ? saver : saver.forRun(run);
+      inQueue ??= AsyncLocalStorage.snapshot();
+      return inQueue(() => builder.compile({ checkpointer }).invoke({ cached: run.namespace }, own));
+    },
+    { maxAttempts: 1 },
+  );
+  await turn('a');
+  await turn('b');
+  expect((await turn('unbound')).error).toContain('forRun(run)');
+  for (const namespace of [`${prefix}a`, `${prefix}b`]) {
+    const stored = await new AgentStateSaver(client, { namespace }).getTuple(own);
+    expect(stored?.checkpoint.channel_values).toMatchObject({ cached: namespace });
+  }
 });
 
 test.each(['is a node', 'a node invokes'])(

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 import { createHash, randomUUID } from 'node:crypto';
-import type { Client, Erasure, ErasureOptions } from '@agentstate/client';
+import type { Client, Erasure, ErasureOptions, RunContext } from '@agentstate/client';
 import {
   backfillLogs,
   CallOrder,
@@ -27,8 +27,8 @@ export interface AgentStateSessionOptions {
   /** Identifies the conversation; any string. Default: a random UUID. */
   readonly sessionId?: string;
   /**
-   * The namespace of the sessions. Default `openai-agents`. With a pattern, such as `t/eu/*`, each call uses the namespace of
-   * the current run, and a call outside a run throws.
+   * The namespace of the sessions. Default `openai-agents`. With a pattern, such as `t/eu/*`, use the result of
+   * {@link AgentStateSession.forRun}; a direct call throws.
    */
   readonly namespace?: string;
   /** Lets all tenants of a pool use this one namespace. Default: a pool's run in another namespace fails. */
@@ -42,7 +42,7 @@ export interface AgentStateSessionOptions {
  * use the same session id. Calls on one instance take effect in the order in which they were made.
  */
 export class AgentStateSession implements SessionHistoryTransactionAwareSession {
-  private readonly tenants: NamespaceScope<SessionLogs>;
+  private tenants: NamespaceScope<SessionLogs>;
   private readonly sessionId: string;
   private readonly prefix: string;
   private readonly order = new CallOrder();
@@ -54,9 +54,23 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
     const { namespace = 'openai-agents', ttlMinutes, shared } = options;
     const create = (name: string): SessionLogs =>
       new SessionLogs(client, name, { framework: 'openai-agents', ttlMinutes });
-    this.tenants = new NamespaceScope(namespace, create, { subject: 'session', shared });
+    this.tenants = new NamespaceScope(namespace, create, {
+      subject: 'session',
+      shared,
+      fenced: (logs, lease) => logs.fencedBy(lease),
+    });
     this.sessionId = options.sessionId ?? randomUUID();
     this.prefix = `${segment(this.sessionId)}/`;
+  }
+
+  /**
+   * Returns this session for a run. With a pattern, the result uses the run's namespace, in any async context. Throws `RunFailed`
+   * if the run is outside the pattern, or would share a namespace with other tenants.
+   */
+  forRun(run: RunContext): AgentStateSession {
+    const bound = Object.create(this) as AgentStateSession;
+    bound.tenants = this.tenants.forRun(run);
+    return this.tenants.isPattern ? bound : this;
   }
 
   private get logs(): SessionLogs {

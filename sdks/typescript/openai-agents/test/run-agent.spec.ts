@@ -1,5 +1,6 @@
 // Goal: a served agent reaches the session, the result, the effects and the model requests of the SDK's `run`. Method: call
 // and serve the same agents with a scripted model, and disturb their workers.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { currentRun, type Run, RunFailed, type RunHandler } from '@agentstate/client';
@@ -463,10 +464,15 @@ test('one agent and one session serve the tenants of a pool, each in its own nam
   const sessionOf = (name: string, sessionId: string) =>
     new AgentStateSession(client, { namespace: prefix + name, sessionId });
   const notes = sessionOf('*', 'notes');
+  // Like p-queue, it calls each job in the async context of an earlier one.
+  let inQueue: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
   void client.runs(`${prefix}*`).serve(
     {
       chat: runAgent(new sdk.Agent({ name: 'shop', model: script(undefined, [DONE]) }), client),
-      notes: ({ namespace }) => notes.addItems([sdk.user(namespace)]),
+      notes: (run) => {
+        inQueue ??= AsyncLocalStorage.snapshot();
+        return inQueue(() => notes.forRun(run).addItems([sdk.user(run.namespace)]));
+      },
       fixed: () => sessionOf('a', 'notes').getItems(),
     },
     { concurrency: 4, signal: stop.signal, onError: () => undefined },
@@ -489,7 +495,7 @@ test('one agent and one session serve the tenants of a pool, each in its own nam
     expect(await sessionOf(name, 'notes').getItems()).toEqual([sdk.user(prefix + name)]);
   }
   expect(await finish('b', 'fixed')).toMatchObject({ status: 'failed', attempts: 1 });
-  await expect(notes.getItems()).rejects.toThrow('only in a run');
+  await expect(notes.getItems()).rejects.toThrow('forRun(run)');
 });
 
 describe('a successor continues after the approval and the payment', () => {

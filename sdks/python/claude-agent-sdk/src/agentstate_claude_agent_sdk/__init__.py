@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import NoReturn
 
 from agentstate import AsyncClient, Client, Erasure, StoredObject, current_run
+from agentstate.adapters import ScopedStore
 from agentstate.session_log import (
     Result,
     ScopedLogs,
@@ -38,7 +39,7 @@ _CACHED_TRANSCRIPTS = 1_000
 _SUMMARY_CHARACTERS = 32_768
 
 
-class AgentStateSessionStore(SessionStore):
+class AgentStateSessionStore(ScopedStore, SessionStore):
     """Stores transcripts, so that any machine can resume them. Pass it as ``session_store``. Needs asyncio."""
 
     def __init__(
@@ -53,10 +54,10 @@ class AgentStateSessionStore(SessionStore):
 
         A session expires with all its subpaths ``ttl_minutes`` after the last append to any of them. Default: never.
 
-        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
-        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
+        With a pattern as ``namespace``, such as ``t/*``, use the result of ``for_run``. In a pool, a fixed namespace
+        other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
-        self._tenant = ScopedLogs(
+        self._tenants: ScopedLogs = ScopedLogs(
             client, namespace, framework="claude-agent-sdk", ttl_minutes=ttl_minutes, shared=shared
         )
         # By namespace and prefix, least recently used first.
@@ -67,7 +68,7 @@ class AgentStateSessionStore(SessionStore):
 
         async def write(log: SessionLog) -> None:
             # The index leaves the cache while it is used, so that two threads never share it.
-            name = self._tenant.objects.name, _prefix(key)
+            name = self._tenants.objects.name, _prefix(key)
             index = self._indexes.pop(name, None)
             if index is None or index.generation != log.generation or index.length > log.length:
                 index = _TranscriptIndex(log.generation)
@@ -88,21 +89,21 @@ class AgentStateSessionStore(SessionStore):
 
     async def list_sessions(self, project_key: str) -> list[SessionStoreListEntry]:
         """Lists a project's sessions. ``mtime`` is the server's time of the last append, in milliseconds since 1970."""
-        heads = await self._tenant.objects.tagged({"parent": segment(project_key)})
+        heads = await self._tenants.objects.tagged({"parent": segment(project_key)})
         return [{"session_id": _name(head), "mtime": _mtime(head)} for head in heads]
 
     async def list_session_summaries(self, project_key: str) -> list[SessionSummaryEntry]:
         """Lists the stored summaries of a project. The SDK derives missing ones, such as those of TypeScript."""
         return [
             {"session_id": _name(head), "mtime": _mtime(head), "data": json.loads(head.body["python_summary"])}
-            for head in await self._tenant.objects.tagged({"parent": segment(project_key)})
+            for head in await self._tenants.objects.tagged({"parent": segment(project_key)})
             if "python_summary" in head.body
         ]
 
     async def list_subkeys(self, key: SessionListSubkeysKey) -> list[str]:
         """Lists the subpaths of a session, such as the transcripts of its subagents."""
-        heads = await self._tenant.objects.tagged({"parent": _session_path(key)})
-        return [_name(head) for head in await self._tenant.logs.unexpired(heads, _main_prefix(key))]
+        heads = await self._tenants.objects.tagged({"parent": _session_path(key)})
+        return [_name(head) for head in await self._tenants.logs.unexpired(heads, _main_prefix(key))]
 
     async def delete(self, key: SessionKey) -> None:
         """Deletes only the subpath that the key names or, if it has none, the session with all its subpaths.
@@ -115,16 +116,16 @@ class AgentStateSessionStore(SessionStore):
         """Returns the thread whose runs it has ended."""
         if "subpath" in key and not key["subpath"]:
             raise ValueError(f"subpath is {key['subpath']!r}; to delete the whole session, leave the key out")
-        async with self._tenant.order.lock(_session_path(key)):
+        async with self._tenants.order.lock(_session_path(key)):
             if key.get("subpath"):
-                await self._tenant.logs.delete(_prefix(key))
+                await self._tenants.logs.delete(_prefix(key))
                 return None
-            runs_of = await self._tenant.objects.end_runs(key["session_id"])
+            runs_of = await self._tenants.objects.end_runs(key["session_id"])
             prefix = f"{_session_path(key)}/"
-            await self._tenant.objects.settle(prefix)
+            await self._tenants.objects.settle(prefix)
             # The main transcript is last, so that an interrupted deletion leaves the session in the list.
-            for name in reversed(await self._tenant.objects.segments(prefix)):
-                await self._tenant.logs.delete(f"{prefix}{name}/")
+            for name in reversed(await self._tenants.objects.segments(prefix)):
+                await self._tenants.logs.delete(f"{prefix}{name}/")
             return runs_of
 
     async def erase(self, key: SessionKey, *, wait: bool = False) -> Erasure:
@@ -134,13 +135,13 @@ class AgentStateSessionStore(SessionStore):
         """
         runs_of = await self._delete(key)
         prefix = _prefix(key) if key.get("subpath") else f"{_session_path(key)}/"
-        return await self._tenant.logs.erase(prefix, wait=wait, runs_of=runs_of)
+        return await self._tenants.logs.erase(prefix, wait=wait, runs_of=runs_of)
 
     async def _transact(
         self, key: SessionKey, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False
     ) -> Result:
-        async with self._tenant.order.lock(_session_path(key)):
-            return await self._tenant.logs.transact(_prefix(key), work, load=load, main=_main_prefix(key))
+        async with self._tenants.order.lock(_session_path(key)):
+            return await self._tenants.logs.transact(_prefix(key), work, load=load, main=_main_prefix(key))
 
 
 async def backfill_sessions(client: Client | AsyncClient, namespace: str = "claude-agent-sdk") -> int:

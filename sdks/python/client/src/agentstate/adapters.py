@@ -15,7 +15,7 @@ from ._concurrency.runtimes import result_of
 from ._concurrency.threads import THREADS, Threads
 from ._concurrency.waiters import AsyncWaiter, Waiter
 from ._concurrency.write_order import Turn, WriteOrder
-from ._frameworks.namespace_scope import NamespaceScope
+from ._frameworks.namespace_scope import NamespaceScope, ScopedStore
 from ._frameworks.sections import Section, SectionTimeoutError
 from ._frameworks.turn_saver import TurnSaver
 from ._frameworks.waiting_threads import waiting_threads
@@ -35,6 +35,7 @@ __all__ = [
     "AsyncWaiter",
     "NamespaceScope",
     "PerProcess",
+    "ScopedStore",
     "Section",
     "SectionTimeoutError",
     "Threads",

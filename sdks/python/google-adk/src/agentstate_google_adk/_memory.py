@@ -8,10 +8,12 @@ import uuid
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
+from functools import partial
+from typing import NamedTuple
 from typing import Any
 
-from agentstate import AsyncClient, Client, NotFoundError, PreconditionFailedError, SearchHit
-from agentstate.adapters import NamespaceScope, Threads, VectorEncoder
+from agentstate import AsyncClient, Client, Fence, NotFoundError, PreconditionFailedError, SearchHit
+from agentstate.adapters import NamespaceScope, ScopedStore, Threads, VectorEncoder
 from agentstate.search import AsyncEmbed, Embedder, SearchOptions, VectorField
 from agentstate.session_log import Objects, json_text, segment
 from google.adk.events import Event, get_active_events
@@ -37,7 +39,17 @@ _VECTOR_FIELD: VectorField = {"path": "$.embedding"}
 _EMBEDDING = Threads()
 
 
-class AgentStateMemoryService(BaseMemoryService):
+class _Tenant(NamedTuple):
+    """The parts of the service that belong to one namespace."""
+
+    objects: Objects
+    encoder: VectorEncoder
+
+    def fenced_by(self, lease: Fence) -> "_Tenant":
+        return self._replace(objects=self.objects.fenced_by(lease))
+
+
+class AgentStateMemoryService(ScopedStore, BaseMemoryService):
     """Stores the text of conversations, and finds it by words and by meaning. Pass it as ``memory_service``."""
 
     def __init__(
@@ -54,22 +66,30 @@ class AgentStateMemoryService(BaseMemoryService):
         - ``embed``: returns a vector for each text of a list. Without it, a search compares only words.
         - ``max_results``: the number of memories that a search returns, at most 1,000.
 
-        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
-        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
+        With a pattern as ``namespace``, such as ``t/*``, use the result of ``for_run``. In a pool, a fixed namespace
+        other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
         if not 1 <= max_results <= 1_000:
             raise ValueError(f"max_results is {max_results!r}; pass a number from 1 to 1,000")
         connected = Client(client) if isinstance(client, str) else client
-        self._namespaces = NamespaceScope(
-            namespace, lambda name: Objects(connected, name, "google-adk"), subject="memory service", shared=shared
+
+        def create(name: str) -> _Tenant:
+            objects = Objects(connected, name, "google-adk")
+            return _Tenant(objects, VectorEncoder(partial(_probe, objects)))
+
+        self._tenants: NamespaceScope[_Tenant] = NamespaceScope(
+            namespace, create, subject="memory service", shared=shared, fenced=_Tenant.fenced_by
         )
         self._embedder = Embedder(embed and _off_loop(embed))
-        self._encoder = VectorEncoder(self._probe)
         self._max_results = max_results
 
     @property
     def _objects(self) -> Objects:
-        return self._namespaces.current()
+        return self._tenants.current().objects
+
+    @property
+    def _encoder(self) -> VectorEncoder:
+        return self._tenants.current().encoder
 
     async def add_session_to_memory(self, session: Session) -> None:
         """Adds the session's new and changed events, and removes those that a rewind has undone."""
@@ -170,11 +190,6 @@ class AgentStateMemoryService(BaseMemoryService):
             with suppress(NotFoundError):
                 await self._objects.batch({"op": "delete", "id": prefix + name})
 
-    async def _probe(self, vector: str) -> None:
-        """No id has this prefix, so the search needs no index."""
-        options: SearchOptions = {"vector": vector, "vector_field": _VECTOR_FIELD, "filter": {"prefix": "/"}}
-        await self._objects.call(lambda ns: ns.search(**options))
-
     async def _put(self, puts: list[Json], deletions: str | None) -> None:
         """Writes passages, except those of memories that are deleted at the same time."""
         if len(puts) == 1 or len(json_text(puts).encode()) <= _BYTES_PER_BATCH:
@@ -186,6 +201,12 @@ class AgentStateMemoryService(BaseMemoryService):
         if len(puts) > 1:
             await self._put(puts[: len(puts) // 2], deletions)
             await self._put(puts[len(puts) // 2 :], deletions)
+
+
+async def _probe(objects: Objects, vector: str) -> None:
+    """No id has this prefix, so the search needs no index."""
+    options: SearchOptions = {"vector": vector, "vector_field": _VECTOR_FIELD, "filter": {"prefix": "/"}}
+    await objects.call(lambda ns: ns.search(**options))
 
 
 def _scope(app_name: str, user_id: str) -> str:

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any
 
 from agentstate import AsyncClient, Client, Erasure, StoredObject
+from agentstate.adapters import ScopedStore
 from agentstate.session_log import (
     Message,
     ScopedLogs,
@@ -30,7 +31,7 @@ _HEAD_STATE_CHARACTERS = 16_384
 _NAME_CHARACTERS = 2_048
 
 
-class AgentStateSessionService(BaseSessionService):
+class AgentStateSessionService(ScopedStore, BaseSessionService):
     """Stores sessions with their events and state. Pass it to a ``Runner`` as ``session_service``."""
 
     def __init__(
@@ -48,11 +49,13 @@ class AgentStateSessionService(BaseSessionService):
         - ``reject_stale``: raises ``StaleSessionError`` after any append of another worker, as ADK's database service
           does. By default, it is only raised if that worker's changes could be lost.
 
-        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
-        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
+        With a pattern as ``namespace``, such as ``t/*``, use the result of ``for_run``. In a pool, a fixed namespace
+        other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
         client = Client(client) if isinstance(client, str) else client
-        self._tenant = ScopedLogs(client, namespace, framework="google-adk", ttl_minutes=ttl_minutes, shared=shared)
+        self._tenants: ScopedLogs = ScopedLogs(
+            client, namespace, framework="google-adk", ttl_minutes=ttl_minutes, shared=shared
+        )
         self._reject_stale = reject_stale
 
     async def create_session(
@@ -71,9 +74,9 @@ class AgentStateSessionService(BaseSessionService):
             is_large = len(json_text(own)) > _HEAD_STATE_CHARACTERS
             return await self._commit(log, session, [{"actions": {"state_delta": own}}] if is_large else [], initial)
 
-        async with self._tenant.order.lock(prefix := _prefix(app_name, user_id, session.id)):
-            revision = await self._tenant.logs.transact(prefix, create)
-        session.state = own | _shared_state(await self._tenant.objects.get(_shared_ids(app_name, user_id)))
+        async with self._tenants.order.lock(prefix := _prefix(app_name, user_id, session.id)):
+            revision = await self._tenants.logs.transact(prefix, create)
+        session.state = own | _shared_state(await self._tenants.objects.get(_shared_ids(app_name, user_id)))
         return revision.attach(session)
 
     async def get_session(
@@ -82,7 +85,7 @@ class AgentStateSessionService(BaseSessionService):
         """Returns the events in the order of their appends. Events and all state are those of one moment."""
         ids = [f"{_prefix(app_name, user_id, session_id)}head", *_shared_ids(app_name, user_id)]
         while True:
-            head, *shared = await self._tenant.objects.get(ids)
+            head, *shared = await self._tenants.objects.get(ids)
             if head is None or not _exists(head.body):
                 return None
             if session := await self._load(head, shared, config or GetSessionConfig()):
@@ -92,10 +95,10 @@ class AgentStateSessionService(BaseSessionService):
         """Returns sessions with their state and without events, the most recently updated last."""
         tags = _tags(app_name, user_id or "")
         tag = "app" if user_id is None else "user"
-        heads = await self._tenant.objects.tagged({tag: tags[tag]})
+        heads = await self._tenants.objects.tagged({tag: tags[tag]})
         ids = [_shared_ids(app_name, json.loads(head.body["ids"])[1]) for head in heads]
         distinct = list({id for pair in ids for id in pair})
-        shared = dict(zip(distinct, await self._tenant.objects.get(distinct), strict=True))
+        shared = dict(zip(distinct, await self._tenants.objects.get(distinct), strict=True))
         config = GetSessionConfig(num_recent_events=0)
         loaded = [
             await self._load(head, [shared[id] for id in pair], config) for head, pair in zip(heads, ids, strict=True)
@@ -109,9 +112,9 @@ class AgentStateSessionService(BaseSessionService):
 
     async def _delete(self, prefix: str, session_id: str) -> str | None:
         """Returns the thread whose runs it has ended."""
-        async with self._tenant.order.lock(prefix):
-            runs_of = await self._tenant.objects.end_runs(session_id)
-            await self._tenant.logs.delete(prefix)
+        async with self._tenants.order.lock(prefix):
+            runs_of = await self._tenants.objects.end_runs(session_id)
+            await self._tenants.logs.delete(prefix)
             return runs_of
 
     async def erase_session(self, *, app_name: str, user_id: str, session_id: str, wait: bool = False) -> Erasure:
@@ -120,11 +123,11 @@ class AgentStateSessionService(BaseSessionService):
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
         prefix = _prefix(app_name, user_id, session_id)
-        return await self._tenant.logs.erase(prefix, wait=wait, runs_of=await self._delete(prefix, session_id))
+        return await self._tenants.logs.erase(prefix, wait=wait, runs_of=await self._delete(prefix, session_id))
 
     async def get_user_state(self, *, app_name: str, user_id: str) -> Json:
         """Returns the state of a user, without the prefix ``user:``."""
-        state = _shared_state(await self._tenant.objects.get(_shared_ids(app_name, user_id)[1:]))
+        state = _shared_state(await self._tenants.objects.get(_shared_ids(app_name, user_id)[1:]))
         return {key.removeprefix(State.USER_PREFIX): value for key, value in state.items()}
 
     async def append_event(self, session: Session, event: Event) -> Event:
@@ -146,10 +149,10 @@ class AgentStateSessionService(BaseSessionService):
         if not by_text:
             return
         prefix = _prefix(session.app_name, session.user_id, session.id)
-        async with self._tenant.order.lock(prefix):
+        async with self._tenants.order.lock(prefix):
             known = {event.id for event in session.events}
             write = partial(self._write, session, by_text, any(event.id in known for event in by_text.values()))
-            revision, written, session.last_update_time = await self._tenant.logs.transact(prefix, write)
+            revision, written, session.last_update_time = await self._tenants.logs.transact(prefix, write)
             revision.attach(session)
             for text, event in by_text.items():
                 if text in written or event.id not in known:
@@ -217,7 +220,7 @@ class AgentStateSessionService(BaseSessionService):
             {"op": "patch", "id": id, "patch": {"body": body}}
             if stored
             else {"op": "put", "id": id, "type": "google-adk.state", "body": body, "if_none_match": "*"}
-            for (id, body), stored in zip(bodies.items(), await self._tenant.objects.get(list(bodies)), strict=True)
+            for (id, body), stored in zip(bodies.items(), await self._tenants.objects.get(list(bodies)), strict=True)
         ]
 
     async def _load(
@@ -234,7 +237,7 @@ class AgentStateSessionService(BaseSessionService):
             return (await log.read(start))[: length - start] if log.generation == fields["generation"] else None
 
         chunks = (
-            await self._tenant.logs.transact(head.id.removesuffix("head"), read, head=head) if start < length else []
+            await self._tenants.logs.transact(head.id.removesuffix("head"), read, head=head) if start < length else []
         )
         if chunks is None:
             return None

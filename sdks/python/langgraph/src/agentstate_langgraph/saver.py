@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import builtins
 import copy
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from typing import Any, NamedTuple
 
 from agentstate import AsyncClient, Client, Erasure, Fence
-from agentstate.adapters import NamespaceScope
+from agentstate.adapters import NamespaceScope, ScopedStore
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import (
     WRITES_IDX_MAP,
@@ -68,7 +68,7 @@ class _Tenant(NamedTuple):
     written: WrittenMessages
 
 
-class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
+class AgentStateSaver(Openable, ScopedStore, BaseCheckpointSaver[Any]):
     """A LangGraph checkpointer. Each write is durable on a quorum when it returns.
 
     With a ``Client``, the asynchronous methods run in threads. With an ``AsyncClient``, the synchronous methods work
@@ -90,8 +90,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
         - ``ttl_minutes``: a thread expires as a whole after this time without a write. Default: never.
         - ``keep_last``: each put deletes all but this many checkpoints of its graph. Default: all are kept.
 
-        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
-        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
+        With a pattern as ``namespace``, such as ``t/*``, serve it with ``run_graph``, or use the result of ``for_run``.
+        In a pool, a fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
         if keep_last is not None and (type(keep_last) is not int or keep_last < 1):
             raise ValueError(f"keep_last must be an integer of at least 1, but is {keep_last!r}")
@@ -103,15 +103,21 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
             connection = self._opened.of(name)
             summaries = Summaries(ThreadObjects(connection), Expiry(ttl_minutes), lambda: self.serde.dumps_typed({})[0])
             checkpoints = Checkpoints(Changes(summaries), RecentCheckpoints())
-            return _Tenant(connection, checkpoints, Backfill(checkpoints, self._describe), WrittenMessages())
 
-        self._tenants = NamespaceScope(namespace, create, subject="checkpointer", shared=shared)
-        self._bound: _Tenant | None = None
+            def describe(found: Found) -> Awaitable[Description]:
+                return self._with_scope(self._tenants.bound_to(name, tenant))._describe(found)
+
+            tenant = _Tenant(connection, checkpoints, Backfill(checkpoints, describe), WrittenMessages())
+            return tenant
+
+        self._tenants: NamespaceScope[_Tenant] = NamespaceScope(
+            namespace, create, subject="checkpointer", shared=shared
+        )
         self._observer: Observer | None = None
 
     @property
     def _tenant(self) -> _Tenant:
-        return self._bound or self._tenants.current()
+        return self._tenants.current()
 
     @property
     def _connection(self) -> Connection:
@@ -124,7 +130,8 @@ class AgentStateSaver(Openable, BaseCheckpointSaver[Any]):
     @_checkpoints.setter
     def _checkpoints(self, checkpoints: Checkpoints) -> None:
         """A copy with its own checkpoints stays in their namespace, in any context."""
-        self._bound = self._tenant._replace(checkpoints=checkpoints)
+        tenant = self._tenant._replace(checkpoints=checkpoints)
+        self._tenants = self._tenants.bound_to(tenant.connection.namespace.name, tenant)
 
     @property
     def _is_opaque(self) -> bool:

@@ -1,6 +1,5 @@
 """The store."""
 
-import copy
 import math
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -9,8 +8,8 @@ from itertools import takewhile
 from typing import Any, Literal, NamedTuple
 from urllib.parse import unquote
 
-from agentstate import AsyncClient, AsyncRunContext, Client, ConfigurationError, RunContext, StoredObject
-from agentstate.adapters import NamespaceScope, WriteOrder
+from agentstate import AsyncClient, Client, Fence, StoredObject
+from agentstate.adapters import NamespaceScope, ScopedStore, WriteOrder
 from langgraph.store.base import (
     BaseStore,
     GetOp,
@@ -45,7 +44,7 @@ class _Tenant(NamedTuple):
     page_ends: PageEnds
 
 
-class AgentStateStore(Openable, BaseStore):
+class AgentStateStore(Openable, ScopedStore, BaseStore):
     """A LangGraph store: JSON items in hierarchical namespaces, shared by all threads.
 
     It works with either client, like ``AgentStateSaver``.
@@ -88,31 +87,16 @@ class AgentStateStore(Openable, BaseStore):
             vectors = VectorIndex(connection, self._index.get("dims", 0))
             return _Tenant(connection, Items(connection, None), vectors, {})
 
-        self._tenants = NamespaceScope(namespace, create, subject="store", shared=shared)
-        self._bound: _Tenant | None = None
+        def fenced(tenant: _Tenant, lease: Fence) -> _Tenant:
+            return tenant._replace(items=Items(tenant.connection, lease))
 
-    def for_run(self, run: RunContext | AsyncRunContext) -> "AgentStateStore":
-        """Returns the store for a run. With a pattern, it stays in that run's namespace, in any thread or task.
-
-        Raises ``RunFailed`` if the run must not use this store.
-        """
-        tenant = self._tenants.current(run)
-        if not self._tenants.is_pattern:
-            return self
-        store = copy.copy(self)
-        # The lease keeps a pool's handler from writing to a tenant that was removed while it worked.
-        store._bound = tenant._replace(items=Items(tenant.connection, run.lease))
-        return store
+        self._tenants: NamespaceScope[_Tenant] = NamespaceScope(
+            namespace, create, subject="store", shared=shared, fenced=fenced
+        )
 
     @property
     def _tenant(self) -> _Tenant:
-        """The context can't select the tenant: a shared task calls a job in the context of another run."""
-        if self._bound is None and self._tenants.is_pattern:
-            raise ConfigurationError(
-                "the store has a pattern, so a direct call has no tenant; use the store that a node gets, "
-                "store.for_run(run) in a handler, or a store with a tenant's namespace outside a run"
-            )
-        return self._bound or self._tenants.current()
+        return self._tenants.current()
 
     @property
     def _connection(self) -> Connection:
@@ -128,7 +112,7 @@ class AgentStateStore(Openable, BaseStore):
 
     @property
     def _can_set_up(self) -> bool:
-        return bool(self._index) and (not self._tenants.is_pattern or self._bound is not None)
+        return bool(self._index) and not self._tenants.is_pattern
 
     def setup(self) -> Done:
         """Prepares semantic search. The first put or search with a vector calls it if needed.

@@ -9,6 +9,7 @@ from typing import Any
 
 from agents import SessionSettings, TResponseInputItem, UserError
 from agentstate import AsyncClient, Client, Erasure
+from agentstate.adapters import ScopedStore
 from agentstate.session_log import Result, ScopedLogs, SessionLog, backfill_logs, json_text, segment
 
 from ._compaction import read_suffix
@@ -42,7 +43,7 @@ class _Closed:
         yield from ()
 
 
-class AgentStateSession:
+class AgentStateSession(ScopedStore):
     """Stores one conversation. Implements the protocol ``agents.Session``; pass it as ``session``.
 
     Every call is atomic, also if it is cancelled, or if many processes use the same session id.
@@ -68,8 +69,8 @@ class AgentStateSession:
         A ``Client`` sends its requests from threads, and works with any number of event loops. The session expires as
         a whole ``ttl_minutes`` after its last write; by default, it never does.
 
-        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
-        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
+        With a pattern as ``namespace``, such as ``t/*``, use the result of ``for_run``. In a pool, a fixed namespace
+        other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
         self.session_id = str(uuid.uuid4()) if session_id is None else session_id
         settings = session_settings or {}
@@ -77,7 +78,9 @@ class AgentStateSession:
         self._own_client = None
         if isinstance(client, str):
             client = self._own_client = Client(client)
-        self._tenant = ScopedLogs(client, namespace, framework="openai-agents", ttl_minutes=ttl_minutes, shared=shared)
+        self._tenants: ScopedLogs = ScopedLogs(
+            client, namespace, framework="openai-agents", ttl_minutes=ttl_minutes, shared=shared
+        )
         self._prefix = f"{segment(self.session_id)}/"
 
     async def get_items(self, limit: int | None = None) -> list[TResponseInputItem]:
@@ -131,7 +134,7 @@ class AgentStateSession:
 
         async def add(log: SessionLog) -> None:
             id = log.id_of(f"operation/{segment(operation)}")
-            if not any(await self._tenant.objects.get([id])):
+            if not any(await self._tenants.objects.get([id])):
                 mark = {"op": "put", "id": id, "body": ""}
                 messages, status = messages_of(items), status_of(items)
                 await log.commit(
@@ -146,7 +149,7 @@ class AgentStateSession:
 
         async def remove(log: SessionLog) -> None:
             id = log.id_of(f"operation/{segment(operation)}")
-            if any(await self._tenant.objects.get([id])):
+            if any(await self._tenants.objects.get([id])):
                 return
             last, keep, rest = await read_suffix(log, len(items))
             if last != items:
@@ -184,9 +187,9 @@ class AgentStateSession:
 
     async def _clear(self) -> str | None:
         """Returns the thread whose runs it has ended."""
-        async with self._tenant.order.lock(self._prefix):
-            runs_of = await self._tenant.objects.end_runs(self.session_id)
-            await self._tenant.logs.delete(self._prefix)
+        async with self._tenants.order.lock(self._prefix):
+            runs_of = await self._tenants.objects.end_runs(self.session_id)
+            await self._tenants.logs.delete(self._prefix)
             return runs_of
 
     async def erase(self, *, wait: bool = False) -> Erasure:
@@ -194,7 +197,7 @@ class AgentStateSession:
 
         With ``wait``, it waits for the receipt, which needs every node to be up.
         """
-        return await self._tenant.logs.erase(self._prefix, wait=wait, runs_of=await self._clear())
+        return await self._tenants.logs.erase(self._prefix, wait=wait, runs_of=await self._clear())
 
     def close(self) -> _Closed:
         """Closes the client, if it was created from a URL. The items stay. Awaiting the result is optional."""
@@ -203,8 +206,8 @@ class AgentStateSession:
         return _Closed()
 
     async def _transact(self, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False) -> Result:
-        async with self._tenant.order.lock(self._prefix):
-            return await self._tenant.logs.transact(self._prefix, work, load=load)
+        async with self._tenants.order.lock(self._prefix):
+            return await self._tenants.logs.transact(self._prefix, work, load=load)
 
 
 add_session_methods(AgentStateSession, AgentStateSession._read_snapshot)

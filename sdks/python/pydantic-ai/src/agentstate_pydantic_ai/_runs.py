@@ -44,8 +44,9 @@ def run_agent(
     """
 
     async def handle(run: AsyncRunContext) -> Any:
+        own_store = store.for_run(run)
         # In another namespace, a worker that has lost the run could still save its steps.
-        if (namespace := store._tenant.objects.name) != run.namespace:
+        if (namespace := own_store._tenants.objects.name) != run.namespace:
             needed = run.pattern or run.namespace
             raise RunFailed(f"the store has the namespace {namespace!r}; create it with namespace={needed!r}")
         try:
@@ -55,7 +56,7 @@ def run_agent(
         own_scope = await _value(scope, run)
         arguments = {**options, "deps": await _value(deps, run)}
         with Section.of_attempt(thread_exemption()):
-            attempt = Attempt(run, store, own_scope)
+            attempt = Attempt(run, own_store, own_scope)
             try:
                 return await attempt.finish(agent, prompt, arguments)
             except (asyncio.CancelledError, RunInterrupted) as error:

@@ -7,6 +7,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from agentstate import AsyncClient, Client, Erasure, Query, StoredObject
+from agentstate.adapters import ScopedStore
 from agentstate.session_log import Result, ScopedLogs, SessionLog, segment
 from pydantic_ai.conversation_store import (
     ConversationConflict,
@@ -26,7 +27,7 @@ _CLOCK_SECONDS = 1
 _SPARE_HEADS = 50
 
 
-class AgentStateConversationStore(ConversationStore):
+class AgentStateConversationStore(ScopedStore, ConversationStore):
     """Stores conversations, so that any worker can continue them. Needs asyncio.
 
     A fork gets a copy of its entries, with the same ids. Deleting a conversation therefore deletes all its messages,
@@ -45,10 +46,12 @@ class AgentStateConversationStore(ConversationStore):
 
         A conversation expires with all its branches ``ttl_minutes`` after its last write; by default, it never does.
 
-        With a pattern as ``namespace``, such as ``t/*``, each call uses the namespace of the current run. In a pool, a
-        fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
+        With a pattern as ``namespace``, such as ``t/*``, serve it with ``run_agent``, or use the result of ``for_run``.
+        In a pool, a fixed namespace other than the run's fails the run, unless ``shared`` lets all tenants use it.
         """
-        self._tenant = ScopedLogs(client, namespace, framework=_FRAMEWORK, ttl_minutes=ttl_minutes, shared=shared)
+        self._tenants: ScopedLogs = ScopedLogs(
+            client, namespace, framework=_FRAMEWORK, ttl_minutes=ttl_minutes, shared=shared
+        )
 
     async def read_record(self, conversation_id: str) -> ConversationRecord | None:
         return await self._transact(conversation_id, read_record)
@@ -57,9 +60,9 @@ class AgentStateConversationStore(ConversationStore):
         if limit == 0:
             return []
         tags = {} if scope is None else {"scope": segment(scope)}
-        heads = await (self._tenant.objects.query(_heads(tags)) if limit is None else self._newest(tags, limit))
+        heads = await (self._tenants.objects.query(_heads(tags)) if limit is None else self._newest(tags, limit))
         heads.sort(key=lambda head: head.body["updated_at"], reverse=True)
-        records = [await self._tenant.logs.transact(_prefix(head), read_record, head=head) for head in heads[:limit]]
+        records = [await self._tenants.logs.transact(_prefix(head), read_record, head=head) for head in heads[:limit]]
         return [record for record in records if record and scope in (None, record.scope)]
 
     async def write_record(
@@ -111,7 +114,7 @@ class AgentStateConversationStore(ConversationStore):
 
         async def delete(log: SessionLog) -> None:
             await _expect(log, conversation_id, expected_revision)
-            await self._tenant.objects.end_runs(conversation_id)
+            await self._tenants.objects.end_runs(conversation_id)
             await log.delete()
 
         await self._write(conversation_id, delete)
@@ -122,10 +125,10 @@ class AgentStateConversationStore(ConversationStore):
         Its forks keep their copies. With ``wait``, it waits for the receipt, which needs every node to be up.
         """
         prefix = f"{segment(conversation_id)}/"
-        async with self._tenant.order.lock(conversation_id):
-            runs_of = await self._tenant.objects.end_runs(conversation_id)
-            await self._tenant.logs.delete(prefix)
-        return await self._tenant.logs.erase(prefix, wait=wait, runs_of=runs_of)
+        async with self._tenants.order.lock(conversation_id):
+            runs_of = await self._tenants.objects.end_runs(conversation_id)
+            await self._tenants.logs.delete(prefix)
+        return await self._tenants.logs.erase(prefix, wait=wait, runs_of=runs_of)
 
     async def read_entry(self, entry_id: str) -> ConversationEntry:
         """See ``read_history``."""
@@ -164,7 +167,7 @@ class AgentStateConversationStore(ConversationStore):
         """Returns at least the heads that were saved last. An update or a copy is committed later than it was saved."""
         heads: dict[str, StoredObject] = {}
         newest: list[float] = []
-        async for head in self._tenant.objects.scan({**_heads(tags), "order": "-commit_seq"}, limit + _SPARE_HEADS):
+        async for head in self._tenants.objects.scan({**_heads(tags), "order": "-commit_seq"}, limit + _SPARE_HEADS):
             if len(newest) == limit and datetime.fromisoformat(head.ts).timestamp() + _CLOCK_SECONDS < newest[0]:
                 break
             if heads.setdefault(head.id, head) is head:
@@ -187,19 +190,19 @@ class AgentStateConversationStore(ConversationStore):
     async def _items_around(self, entry_id: str) -> dict[str, Item]:
         """Returns the entries of a conversation that has this one, or none."""
         for tags in ({"entry": segment(entry_id)}, {}):
-            async for head in self._tenant.objects.scan(_heads(tags)):
-                if entry_id in (items := await self._tenant.logs.transact(_prefix(head), read_items, load=True)):
+            async for head in self._tenants.objects.scan(_heads(tags)):
+                if entry_id in (items := await self._tenants.logs.transact(_prefix(head), read_items, load=True)):
                     return items
         return {}
 
     async def _write(self, conversation_id: str, work: Callable[[SessionLog], Awaitable[Result]]) -> Result:
-        async with self._tenant.order.lock(conversation_id):
+        async with self._tenants.order.lock(conversation_id):
             return await self._transact(conversation_id, work)
 
     async def _transact(
         self, conversation_id: str, work: Callable[[SessionLog], Awaitable[Result]], load: bool = False
     ) -> Result:
-        return await self._tenant.logs.transact(f"{segment(conversation_id)}/", work, load=load)
+        return await self._tenants.logs.transact(f"{segment(conversation_id)}/", work, load=load)
 
 
 async def _expect(log: SessionLog, conversation_id: str, revision: str | None) -> ConversationRecord | None:

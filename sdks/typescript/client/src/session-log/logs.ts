@@ -1,5 +1,6 @@
 // Runs transactions on session logs, and deletes them.
 import type { Client } from '../client.js';
+import type { Fence } from '../lease/fence.js';
 import type { Erasure, ErasureOptions } from '../erasure.js';
 import { IntegrityError, NotFoundError, PreconditionFailedError } from '../errors.js';
 import type { StoredObject } from '../objects.js';
@@ -42,7 +43,7 @@ export interface TransactOptions {
 
 /** The logs of one framework in a namespace. A log is named by the beginning of its ids, with a final slash. */
 export class SessionLogs {
-  private readonly objects: Objects;
+  private objects: Objects;
   private readonly expiry: Expiry;
   private readonly framework: string;
 
@@ -55,6 +56,13 @@ export class SessionLogs {
     this.objects = new Objects(client, namespace, framework);
     this.expiry = new Expiry(ttlMinutes);
     this.framework = framework;
+  }
+
+  /** Returns a view whose writes need this lease, instead of that of the current run. */
+  fencedBy(lease: Fence): SessionLogs {
+    const logs = Object.create(this) as SessionLogs;
+    logs.objects = this.objects.fencedBy(lease);
+    return logs;
   }
 
   /** Runs `work` on the current snapshot of a log, and again after each failed condition of its commit. */

@@ -1,7 +1,7 @@
 // The requests of a session log.
 import type { Client } from '../client.js';
 import { AgentStateError } from '../errors.js';
-import { fenceHeaders } from '../lease/fence.js';
+import { type Fence, fenceHeaders } from '../lease/fence.js';
 import type { Namespace } from '../namespace.js';
 import type { BatchCondition, BatchOperation, Deletion, Query, StoredObject } from '../objects.js';
 import type { ReadOptions } from '../request-options.js';
@@ -16,6 +16,7 @@ export const MAX_RESULTS = 1_000;
 export class Objects {
   readonly namespace: Namespace;
   readonly unsettled: UnsettledWrites;
+  private lease: Fence | undefined;
 
   constructor(
     private readonly client: Client,
@@ -24,6 +25,13 @@ export class Objects {
   ) {
     this.namespace = client.namespace(name);
     this.unsettled = new UnsettledWrites(client, name);
+  }
+
+  /** Returns a view whose writes need this lease, instead of that of the current run. */
+  fencedBy(lease: Fence): Objects {
+    const objects = Object.create(this) as Objects;
+    objects.lease = lease;
+    return objects;
   }
 
   async get<Body>(ids: readonly string[]): Promise<(StoredObject<Body> | undefined)[]> {
@@ -51,7 +59,8 @@ export class Objects {
     const { client } = this;
     const { name } = this.namespace;
     const run = currentRun();
-    const fence = run?.namespace === name && fenceHeaders(run.lease);
+    const lease = this.lease ?? (run?.namespace === name ? run.lease : undefined);
+    const fence = lease && fenceHeaders(lease);
     const result = await this.unsettled.send<Result>(route, id, body, { 'x-actor': this.author, ...fence });
     if (client.position(name) !== undefined) client.saw(name, result.commit_seq);
     return result;

@@ -43,7 +43,7 @@ export class Attempt {
     private readonly modes: readonly string[],
   ) {
     checkSaver(saver, run);
-    const fenced = saver.fencedBy(run.thread, run.lease);
+    const fenced = saver.forRun(run).fencedBy(run.thread, run.lease);
     // The claim is later than all writes of earlier attempts and runs.
     fenced.readFrom(run.lease.token);
     this.tasks = new Tasks(run, this.root);

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import copy
 import json
 import random
 import uuid
@@ -13,6 +14,7 @@ from weakref import WeakValueDictionary
 
 from ..async_client import AsyncClient
 from ..client import Client
+from ..options import Fence
 from ..erasure import Erasure
 from ..errors import AgentStateError, IntegrityError, NotFoundError, PreconditionFailedError, StorageFullError
 from ..models import StoredObject
@@ -66,6 +68,12 @@ class SessionLogs:
         """The namespace, for objects outside the logs."""
         self._framework = framework
         self._expiry = Expiry(ttl_minutes)
+
+    def fenced_by(self, lease: Fence) -> SessionLogs:
+        """Returns a copy whose commits need this lease, instead of that of the current run."""
+        logs = copy.copy(self)
+        logs.objects = self.objects.fenced_by(lease)
+        return logs
 
     async def transact(
         self,

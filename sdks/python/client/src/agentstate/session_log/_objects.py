@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Any, TypeVar, cast
@@ -12,6 +13,7 @@ from ..adapters import Writer
 from ..async_client import AsyncClient, AsyncNamespace
 from ..client import Client, Namespace
 from ..models import Filter, Query, StoredObject
+from ..options import Fence
 from ..runs.context import current_run
 
 Result = TypeVar("Result")
@@ -31,6 +33,13 @@ class Objects:
         """The namespace."""
         self._namespace = client.namespace(name)
         self._writer = Writer(client, name, author)
+        self._lease: Fence | None = None
+
+    def fenced_by(self, lease: Fence) -> Objects:
+        """Returns a copy whose batches need this lease, instead of that of the current run."""
+        objects = copy.copy(self)
+        objects._lease = lease
+        return objects
 
     async def get(self, ids: Sequence[str]) -> Sequence[StoredObject | None]:
         """Returns the objects with these ids, and ``None`` for each id without one."""
@@ -66,7 +75,7 @@ class Objects:
     async def batch(self, *operations: Operation) -> int:
         """Applies operations atomically, and returns their commit position. A run of the namespace fences them."""
         run = current_run()
-        lease = run.lease if run and run.namespace == self.name else None
+        lease = self._lease or (run.lease if run and run.namespace == self.name else None)
         return await self._writer.batch(operations[0].get("id", "") if operations else "", operations, lease)
 
     async def delete_matching(self, filter: Filter) -> None:

@@ -36,7 +36,7 @@ _SAFE_PATTERN = "LangGraph applies the answer even then; compute the value in an
 
 class Attempt:
     def __init__(self, graph: Any, run: RunContext | AsyncRunContext, modes: Set[str]) -> None:
-        saver: AgentStateSaver = graph.checkpointer
+        saver: AgentStateSaver = graph.checkpointer.for_run(run)
         if (namespace := saver._connection.namespace.name) != run.namespace:
             problem = f"the checkpointer uses the namespace {namespace!r}"
             problem += f"; use {run.pattern or run.namespace!r}, as the runs"
