@@ -136,6 +136,20 @@ function runTests(): void {
     expect(await runs.list()).toMatchObject([sent, sent]);
   });
 
+  it('lists a conversation as waiting while one of its nodes waits in ask', async () => {
+    const objects = as('web').namespace(ns);
+    serve(async ({ ask }) => {
+      await objects.batch(threadPuts('t', [user('Refund?')], { status: 'unfinished' }));
+      return ask('approval', 'Pay?');
+    });
+    await objects.batch(threadPuts('other', [user('Hello')]));
+    const { id } = await runs.send('t', null);
+    await signIn(`conversations?ns=${ns}&status=waiting`);
+    await ui.lists('t');
+    await runs.answer(id, 'approval', true);
+    await ui.shows('No conversation matches');
+  });
+
   it('erases a conversation together with its runs, which it ends first', async () => {
     const objects = as('web').namespace(ns);
     await objects.batch(threadPuts('t', [user('Refund?')]));
