@@ -16,6 +16,8 @@ export const RESUMING = '__pregel_resuming';
 export const COPY = '__copy__';
 /** The task under which the writes of a `Command` are stored. */
 export const NO_TASK = '00000000-0000-0000-0000-000000000000';
+/** The method that starts a graph, however it is invoked. */
+export const START_METHOD = '_streamIterator';
 
 /** Whether the metadata belongs to a function of `task`, whose path contains that of its caller. */
 export const isSubtask = (metadata: Readonly<Record<string, unknown>> | undefined): boolean =>

@@ -2,6 +2,7 @@
 import { currentRun, type RunContext, RunFailed } from '@agentstate/client';
 import { Pregel as AnyGraph } from '@langchain/langgraph/pregel';
 import { BaseCache, type CacheFullKey, type CacheNamespace } from '@langchain/langgraph-checkpoint';
+import { START_METHOD } from '../private-names.js';
 import type { AgentStateSaver } from '../saver.js';
 import { AgentStateStore } from '../store.js';
 import type { Pregel } from './thread.js';
@@ -37,9 +38,9 @@ let followsInvokedGraphs = false;
 function followInvokedGraphs(): void {
   if (followsInvokedGraphs) return;
   followsInvokedGraphs = true;
-  const graphs = AnyGraph.prototype as { _streamIterator: (...given: never[]) => unknown };
-  const stream = graphs._streamIterator;
-  graphs._streamIterator = function (this: Pick<Pregel, 'cache'>, ...given: never[]): unknown {
+  const graphs = AnyGraph.prototype as Record<typeof START_METHOD, (...given: never[]) => unknown>;
+  const stream = graphs[START_METHOD];
+  graphs[START_METHOD] = function (this: Pick<Pregel, 'cache'>, ...given: never[]): unknown {
     if (currentRun()?.pattern !== undefined) separateCache(this);
     return stream.apply(this, given);
   };

@@ -51,6 +51,7 @@ async function namesInUse(): Promise<string[]> {
   await graph.invoke(new Command({ update: { messages: [] } }), thread).finally(() => storage.disable());
   for await (const { pendingWrites = [] } of checkpointer.list(thread))
     for (const [writer, channel] of pendingWrites) seen.push(writer, channel);
+  if (names.START_METHOD in graph) seen.push(names.START_METHOD);
   return [...seen, ...Object.keys(graph.channels), names.COPY];
 }
 
