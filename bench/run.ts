@@ -6,19 +6,16 @@ import { failoverBench } from './cluster/failover';
 import { largeBench } from './cluster/large-bench';
 import { moveBench } from './cluster/move-bench';
 import { transferBench } from './cluster/transfer-bench';
-import { consoleBench } from './console';
-import { conversationsBench } from './conversations';
 import { failuresBench } from './failures/failures-bench';
 import { FAULTS } from './failures/faults';
 import { forksBench } from './forks';
 import { nodeBench } from './many-objects';
 import { langgraphBench } from './python';
-import { queriesBench } from './queries/queries-bench';
+import { queriesBench } from './queries';
 import { runsBench } from './runs/runs-bench';
 import { scaleBench } from './scale/scale-bench';
 import { sdkBench } from './sdk/sdk-bench';
 import { searchBench } from './search/search-bench';
-import { snapshotBench } from './snapshots';
 import { stallsBench } from './stalls/stalls-bench';
 import { storageBench } from './storage/storage-bench';
 import { streamsBench } from './streams/streams-bench';
@@ -98,7 +95,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     run: ({ objects = TRANSFERRED_OBJECTS, print }) => transferBench({ objects, print }),
   },
   queries: {
-    about: 'indexed queries among a million objects, patches, batches, disk space of history',
+    about: 'indexed queries among a million objects, and the build of their indexes',
     run: (settings) => queriesBench({ ...settings, objects: settings.objects ?? MANY_OBJECTS }),
   },
   forks: {
@@ -108,14 +105,6 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   stalls: {
     about: 'the longest hold of the event loop by the largest requests',
     run: stallsBench,
-  },
-  console: {
-    about: 'long tasks of the console among 100000 objects, and write latency with and without it',
-    run: (settings) => consoleBench({ ...settings, objects: settings.objects ?? 100_000 }),
-  },
-  conversations: {
-    about: 'the console with 100000 threads, and a chat of 5000 messages',
-    run: (settings) => conversationsBench({ ...settings, threads: settings.objects ?? 100_000 }),
   },
   langgraph: {
     about: 'the LangGraph checkpointer compared with those for Postgres and SQLite',
@@ -129,10 +118,6 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   search: {
     about: 'searches among 100000 memories during writes, compared with pgvector and Redis',
     run: (settings) => searchBench({ ...settings, objects: settings.objects ?? MEMORIES }),
-  },
-  snapshots: {
-    about: 'snapshots of many objects, idle and under load, and their restores',
-    run: ({ objects = MANY_OBJECTS, print }) => snapshotBench({ objects, print }),
   },
   storage: {
     about: 'a shortened month of overwrites and erasures on volumes of 10 GiB; needs root',
@@ -178,9 +163,9 @@ Options of failures:
   --rows A,B        only these of ${Object.keys(FAULTS).join(', ')}
 
 Options of runs:
-  --rows A,B        these of one (node), three (nodes), bytes, python, waits (default one,three,bytes)
+  --rows A,B        these of one (node), three (nodes), bytes, python (default one,three,bytes)
   --seconds N       also scales the warm-up, and the numbers of lone runs, sleeps and stored runs
-  --objects N       number of old runs in python and waits (default 100000)
+  --objects N       number of old runs in python (default 100000)
 
 Options of storage:
   --rows A,B        only these of three (nodes, with 3 GB), one (with 2 GB)

@@ -1,6 +1,5 @@
 import { cell, markdownTable } from '../markdown-table';
 import { pythonRunsBench } from '../python';
-import { runWaitsBench } from '../run-waits';
 import { CONCURRENT_RUNS, type RunShape, SLEEP_MS, type SystemName, THREE_STEPS } from './agent';
 import { installRestate } from './restate-packages';
 import { measureSpeed, type Speed, type SpeedOptions } from './speed';
@@ -16,7 +15,7 @@ type Row = readonly string[];
 
 /** The rows that compare with Restate, and the default. */
 const COMPARED_ROWS = ['one', 'three', 'bytes'];
-const ROWS = [...COMPARED_ROWS, 'python', 'waits'];
+const ROWS = [...COMPARED_ROWS, 'python'];
 const SYSTEMS: readonly SystemName[] = ['AgentState', 'Restate'];
 
 const SIZES = [
@@ -42,7 +41,7 @@ const STORED_RUNS: readonly { readonly label: string; readonly shape: RunShape }
 
 /** Prints the tables of the section "Runs" in bench/README.md, and its rows in README.md. */
 export async function runsBench(options: Options): Promise<void> {
-  const { rows = COMPARED_ROWS, objects, print } = options;
+  const { rows = COMPARED_ROWS, print } = options;
   const unknown = rows.find((row) => !ROWS.includes(row));
   if (unknown !== undefined) throw new Error(`unknown row ${unknown}; use ${ROWS.join(', ')}`);
   if (rows.some((row) => COMPARED_ROWS.includes(row))) {
@@ -53,7 +52,6 @@ export async function runsBench(options: Options): Promise<void> {
     print(markdownTable([['measured', 'AgentState', 'compared with'], ...headlines]));
   }
   if (rows.includes('python')) await pythonRunsBench(options);
-  if (rows.includes('waits')) await runWaitsBench(objects, print);
 }
 
 /** Prints its table, and returns its rows for README.md. */

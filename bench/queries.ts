@@ -1,10 +1,10 @@
 import { Client } from '#client';
-import { ServerProcess } from '../../tools/launcher/server-process';
-import { residentMib } from '../../tools/launcher/usage';
-import { connectionLoad } from '../connection-load';
-import { type LoadResult, row } from '../load-result';
-import { storeObjects } from '../store-objects';
-import { CONNECTIONS, type LoadRequest, NAMESPACE, forEachKey, getObject, putObject } from '../workload';
+import { Scratch } from '../tools/launcher/scratch';
+import { residentMib } from '../tools/launcher/usage';
+import { connectionLoad } from './connection-load';
+import { type LoadResult, row } from './load-result';
+import { storeObjects } from './store-objects';
+import { CONNECTIONS, type LoadRequest, NAMESPACE, forEachKey, getObject } from './workload';
 
 const BATCH = 125;
 /** Objects of one owner, which is the number of results of a query by owner. */
@@ -13,8 +13,6 @@ const INDEXES = ['$.owner.id', '$.n'];
 const QUERY_PATH = `/v1/${encodeURIComponent(NAMESPACE)}/query`;
 const ADMIN_PATH = `/admin/namespaces/${encodeURIComponent(NAMESPACE)}`;
 const POLL_MS = 50;
-/** Runs of two seconds each; limits the measurement when a build under full load takes long. */
-const MOST_PUT_RUNS = 4;
 
 export interface QueriesOptions {
   readonly objects: number;
@@ -41,13 +39,11 @@ function task(number: number, objects: number): object {
   return { op: 'put', id: `task-${number}`, type: 'task', tags: { owner: body.owner.id, all: 'yes' }, body };
 }
 
-/** Compares indexed queries among many objects with a GET, and measures how index builds slow down writes. */
-export async function measureIndexed(
-  dataDir: string,
-  { objects, rounds, seconds, print }: QueriesOptions,
-): Promise<void> {
-  const server = await ServerProcess.start({ dataDir });
+/** Compares indexed queries among many objects with a GET, and measures the build of their indexes. */
+export async function queriesBench({ objects, rounds, seconds, print }: QueriesOptions): Promise<void> {
+  const scratch = new Scratch();
   try {
+    const server = await scratch.start({ dataDir: await scratch.folder() });
     const { port } = server;
     const startMs = performance.now();
     const batches = Math.ceil(objects / BATCH);
@@ -60,7 +56,7 @@ export async function measureIndexed(
       `${objects} objects stored in ${((performance.now() - startMs) / 1000).toFixed(1)} s, in batches of ${BATCH}`,
     );
     await measureCount(port, print);
-    await measureBuilds(port, objects, print);
+    await measureBuild(port, objects, print);
     const owners = Math.max(1, Math.floor(objects / PER_OWNER));
     const kinds: readonly (readonly [string, (key: number) => LoadRequest])[] = [
       ['GET of one object', (key) => getObject(key)],
@@ -99,7 +95,7 @@ export async function measureIndexed(
     }
     print(`memory ${residentMib(server).toFixed(0)} MiB`);
   } finally {
-    await server.kill();
+    await scratch.clear();
   }
 }
 
@@ -112,31 +108,12 @@ async function measureCount(port: number, print: (line: string) => void): Promis
 
 const query = (json: object): LoadRequest => jsonRequest(QUERY_PATH, json);
 
-/** Measures how fast an idle node builds indexes, and how much a build slows down puts at full speed. */
-async function measureBuilds(port: number, objects: number, print: (line: string) => void): Promise<void> {
-  const requests = forEachKey(putObject);
-  const puts = (seconds: number): Promise<LoadResult> =>
-    connectionLoad({ port, requests, connections: CONNECTIONS, seconds });
-  await puts(2);
-  const before = await puts(4);
+async function measureBuild(port: number, objects: number, print: (line: string) => void): Promise<void> {
   const startMs = performance.now();
   await setIndexes(port, INDEXES);
   while (await isBuilding(port));
   const seconds = (performance.now() - startMs) / 1000;
-  print(
-    `two indexes of ${objects} objects built in ${seconds.toFixed(1)} s, ${(objects / seconds).toFixed(0)} objects per second`,
-  );
-  const after = await puts(4);
-  await setIndexes(port, []);
-  await setIndexes(port, [...INDEXES, '$.status']);
-  const during: LoadResult[] = [];
-  while (during.length < MOST_PUT_RUNS && (await isBuilding(port))) during.push(await puts(2));
-  while (await isBuilding(port));
-  const complete = await puts(4);
-  print(row('PUT without indexes', [before]));
-  print(row('PUT with two', [after]));
-  if (during.length > 0) print(row('PUT while three build', during));
-  print(row('PUT with three', [complete]));
+  print(`two indexes of ${objects} objects built in ${seconds.toFixed(1)} s`);
 }
 
 async function setIndexes(port: number, indexes: readonly string[]): Promise<void> {
