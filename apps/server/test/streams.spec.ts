@@ -102,6 +102,24 @@ it('keeps content from running in a browser, and from adding events', async () =
   expect(rest).toBe('');
 });
 
+it('resumes an EventSource after its last event, although it repeats its URL', async () => {
+  const browser = { accept: 'text/event-stream', 'cache-control': 'no-cache' };
+  const eventsAfter = async (id?: string): Promise<string> => {
+    const headers = id === undefined ? browser : { ...browser, 'last-event-id': id };
+    return (await send('GET', 'streams/s?offset=-1&live=sse', { headers })).text;
+  };
+  const first = await send('PUT', 'streams/s', { headers: TEXT, body: 'one' });
+  const last = await send('POST', 'streams/s', {
+    headers: { ...TEXT, 'stream-closed': 'true' },
+    body: 'two',
+  });
+  const [middle, end] = [first, last].map(({ headers }) => String(headers['stream-next-offset']));
+  const control = `event: control\ndata:{"streamNextOffset":"${end}","streamClosed":true,"upToDate":true}\nid:${end}\n\n`;
+  expect(await eventsAfter()).toBe(`event: data\ndata:onetwo\nid:${end}\n\n${control}`);
+  expect(await eventsAfter(middle)).toBe(`event: data\ndata:two\nid:${end}\n\n${control}`);
+  expect(await eventsAfter(end)).toBe(control);
+});
+
 it('wakes a long-poll, and counts it as a watch', async () => {
   await send('PUT', 'streams/s', { headers: TEXT });
   const polling = send('GET', 'streams/s?offset=now&live=long-poll');

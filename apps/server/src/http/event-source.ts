@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import type { StateError } from '#contracts';
 import { problemOf, RETRY_AFTER_SECONDS_DEFAULT, retryAfterOf } from './errors';
 
-interface FailedRequest {
+interface SentRequest {
   readonly method?: string | undefined;
   readonly headers: IncomingHttpHeaders;
 }
@@ -17,7 +17,7 @@ interface ErrorResponse {
  * Returns the response to a failed request. An `EventSource` stops permanently after any status but 200 (WHATWG HTML,
  * section 9.2.3). So after a transient error, it gets a stream without events, which makes it reconnect.
  */
-export function errorResponse(request: FailedRequest, error: StateError, requestId: string): ErrorResponse {
+export function errorResponse(request: SentRequest, error: StateError, requestId: string): ErrorResponse {
   const retryAfter = retryAfterOf(error);
   const isTransient = retryAfter !== undefined || error.code === 'timeout';
   if (!isTransient || !isEventSource(request)) {
@@ -39,7 +39,7 @@ export function errorResponse(request: FailedRequest, error: StateError, request
 }
 
 /** It differs from the SDKs by `Cache-Control: no-cache`, which its cache mode adds to every request. */
-function isEventSource({ method, headers }: FailedRequest): boolean {
+export function isEventSource({ method, headers }: SentRequest): boolean {
   return (
     method === 'GET' && headers.accept === 'text/event-stream' && headers['cache-control'] === 'no-cache'
   );

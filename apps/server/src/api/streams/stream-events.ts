@@ -19,6 +19,8 @@ export interface StreamEventsOptions {
   readonly encoding: 'utf8' | 'base64';
   /** The cursor that the client has sent. */
   readonly cursor: string | undefined;
+  /** Gives each event its offset as an id. An `EventSource` resumes there; the protocol's clients use the control events. */
+  readonly hasIds?: boolean;
 }
 
 /** Encodes a stream as the server-sent events of one reader, and keeps the reader's position. */
@@ -53,7 +55,9 @@ export class StreamEvents {
       ...(page.isLast ? { streamClosed: true } : { streamCursor: this.cursor() }),
       ...(page.isAtEnd ? { upToDate: true } : {}),
     };
-    return this.dataEvent(page.data, page.followsCarriageReturn) + controlEvent(JSON.stringify(position));
+    return (
+      this.dataEvent(page.data, page.followsCarriageReturn) + this.controlEvent(JSON.stringify(position))
+    );
   }
 
   /**
@@ -70,7 +74,7 @@ export class StreamEvents {
     this.position = tail;
     this.lastByte = data[data.length - 1];
     const position = `{"streamNextOffset":"${this.next}","streamCursor":"${this.cursor()}","upToDate":true}`;
-    return this.dataEvent([data], this.isText && lastByte === CARRIAGE_RETURN) + controlEvent(position);
+    return this.dataEvent([data], this.isText && lastByte === CARRIAGE_RETURN) + this.controlEvent(position);
   }
 
   private cursor(): string {
@@ -87,12 +91,16 @@ export class StreamEvents {
     let event = 'event: data\n';
     // A line break would end the field, and could begin an event that the server has not sent. Clients remove one space.
     for (const line of content.split(LINE_BREAK)) event += `data:${line.startsWith(' ') ? ' ' : ''}${line}\n`;
-    return `${event}\n`;
+    return event + this.eventEnd();
   }
-}
 
-function controlEvent(json: string): string {
-  return `event: control\ndata:${json}\n\n`;
+  private controlEvent(json: string): string {
+    return `event: control\ndata:${json}\n${this.eventEnd()}`;
+  }
+
+  private eventEnd(): string {
+    return this.options.hasIds ? `id:${this.next}\n\n` : '\n';
+  }
 }
 
 /** Whether events can carry the content as text. Other content is encoded in base64. */

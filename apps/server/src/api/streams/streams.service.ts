@@ -22,6 +22,7 @@ import type { Caller, Consistency, Engine } from '#replication';
 import { Authorizer } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField } from '../../http/errors';
+import { isEventSource } from '../../http/event-source';
 import { checkId, pathParameter } from '../../http/identifiers';
 import { type ApiReply, type ApiRequest, type HttpRequest, setHeaders } from '../../pipeline';
 import { ENGINE } from '../../replication';
@@ -119,7 +120,10 @@ export class StreamsService {
       throw invalidField('live', 'must be long-poll or sse');
     if (live !== undefined && offset === undefined) throw invalidField('offset', 'is required with live');
     const wholeCharacters = live === 'sse' && encoding !== 'base64';
-    const page = await this.read({ wholeCharacters, ...name }, offset ?? STREAM_START);
+    // An EventSource reconnects with its first URL, and with the id of its last event.
+    const resumedAt = live === 'sse' && isEventSource(request) && request.headers['last-event-id'];
+    const from = resumedAt ? String(resumedAt) : (offset ?? STREAM_START);
+    const page = await this.read({ wholeCharacters, ...name }, from);
     this.touch(name, page);
     if (live === 'sse') return this.sendEvents({ wholeCharacters, ...name }, page, reply, cursor);
     if (live === 'long-poll') return this.poll(name, page, request, reply, cursor);
@@ -190,7 +194,7 @@ export class StreamsService {
     const encoding = name.wholeCharacters && isTextStream(contentType) ? 'utf8' : 'base64';
     if (encoding === 'base64') reply.header('stream-sse-data-encoding', encoding);
     const stream = new EventStream(reply, { 'content-type': 'text/event-stream' });
-    const events = new StreamEvents({ contentType, encoding, cursor });
+    const events = new StreamEvents({ contentType, encoding, cursor, hasIds: isEventSource(reply.request) });
     const changes = new StreamChanges();
     const stop = await this.follow(name, changes, reply, EVENTS_MS);
     const push = (append: StreamAppend): boolean => {
