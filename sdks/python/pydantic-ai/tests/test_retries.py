@@ -6,7 +6,12 @@ import pydantic_ai as ai
 import pytest
 from agentstate import AsyncClient
 from agentstate_pydantic_ai import AgentStateConversationStore, run_agent
-from pydantic_ai.exceptions import ModelAuthenticationError, ModelOverloadedError, ModelRequestRejectedError
+from pydantic_ai.exceptions import (
+    ContentFilterError,
+    ModelAuthenticationError,
+    ModelOverloadedError,
+    ModelRequestRejectedError,
+)
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.function import DeltaToolCall, FunctionModel
 from retries import CALL, IN_ALL_MODES, PAID, RESULT, Refund
@@ -68,6 +73,7 @@ def denial():
     [
         ([rejection(), rejection(), rejection()], 1, []),
         ([denial(), denial(), rejection()], 1, []),
+        ([ContentFilterError("filtered")] * 3, 1, []),
         ([denial(), denial(), denial()], 1, ["refund", CALL, RESULT]),
         ([rejection(), rejection(), ModelOverloadedError("script", "busy")], 2, ["refund", CALL, RESULT]),
     ],

@@ -12,6 +12,7 @@ from pydantic_ai import UserContent
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.durable_exec import is_non_retryable
 from pydantic_ai.exceptions import (
+    ContentFilterError,
     FallbackExceptionGroup,
     ModelAuthenticationError,
     ModelNotFoundError,
@@ -23,6 +24,7 @@ from ._attempt import Attempt
 from ._store import AgentStateConversationStore
 from ._waits import thread_exemption
 
+_REJECTIONS = (ModelRequestRejectedError, ContentFilterError)
 _PROMPT: TypeAdapter[str | list[UserContent]] = TypeAdapter(str | list[UserContent])
 
 
@@ -81,7 +83,7 @@ def run_agent(
 def _final_rejections(error: Exception) -> list[Exception]:
     """Returns the rejections in an error, or none if one model of a ``FallbackModel`` may succeed later."""
     errors = _errors_in(error)
-    rejections: list[Exception] = [one for one in errors if isinstance(one, ModelRequestRejectedError)]
+    rejections: list[Exception] = [one for one in errors if isinstance(one, _REJECTIONS)]
     return rejections if all(one in rejections or is_non_retryable(one) for one in errors) else []
 
 
