@@ -1,7 +1,7 @@
 // The files of a chat are attachments of its session log, named by their digests; see sdks/session-log/FORMAT.md.
 import type { SessionLog } from '@agentstate/client/session-log';
 import { type FileUIPart, isToolUIPart, type UIMessage } from 'ai';
-import { rangeResponse } from './ranges.js';
+import { type Content, rangeResponse } from './ranges.js';
 
 /** A shorter file stays in its message. */
 const FILE_CHARACTERS = 4_096;
@@ -138,8 +138,8 @@ export class Files {
 
   /** The sender of a file chooses its type and content, so the response must not act as a page or a script of this origin. */
   async respond(request: Request, digest: string, storedType: string): Promise<Response | undefined> {
-    const base64 = await this.get(digest);
-    if (base64 === undefined) return undefined;
+    const content = await this.contentOf(digest);
+    if (!content) return undefined;
     // The URLs that 0.3 has stored can have parameters.
     const [type = ''] = storedType.split(';');
     const isShown = SHOWN_TYPE.test(type);
@@ -150,7 +150,22 @@ export class Files {
       'x-content-type-options': 'nosniff',
       'cache-control': 'private, max-age=3600',
     };
-    return rangeResponse(request, Buffer.from(base64, 'base64'), headers);
+    return rangeResponse(request, content, headers);
+  }
+
+  /** Four characters of base64 are three bytes, and the last ones can be padding. */
+  private async contentOf(digest: string): Promise<Content | undefined> {
+    const tail = await this.transact((log) => log.attachmentSlice(digest, -2));
+    if (!tail) return undefined;
+    const padding = tail.text.length - tail.text.replace(/=+$/, '').length;
+    const read = async (start: number, end: number): Promise<Uint8Array> => {
+      const firstGroup = Math.floor(start / 3);
+      const endGroup = Math.ceil(end / 3);
+      const slice = await this.transact((log) => log.attachmentSlice(digest, 4 * firstGroup, 4 * endGroup));
+      if (!slice) throw new Error('the file was deleted while it was sent');
+      return Buffer.from(slice.text, 'base64').subarray(start - 3 * firstGroup, end - 3 * firstGroup);
+    };
+    return { size: Math.floor(((tail.length - padding) * 3) / 4), read };
   }
 }
 

@@ -2,24 +2,44 @@
 
 const SINGLE_RANGE = /^bytes=(?:(\d+)-(\d*)|-(\d+))$/i;
 
+/** A response reads this much at a time, so that a player which stops or seeks costs no more. */
+const PIECE_BYTES = 786_432;
+
+export interface Content {
+  readonly size: number;
+  readonly read: (start: number, end: number) => Promise<Uint8Array>;
+}
+
 /** Returns the range of the content that a request selects, or all of it. */
 export function rangeResponse(
   request: Request,
-  content: Uint8Array<ArrayBuffer>,
+  content: Content,
   headers: Readonly<Record<string, string>>,
 ): Response {
-  const size = content.length;
+  const { size } = content;
   const range = rangeOf(request.headers, size);
   if (range && range.start >= size)
     return new Response(null, { status: 416, headers: { 'content-range': `bytes */${size}` } });
-  const body = content.subarray(range?.start, range?.end);
-  return new Response(body, {
+  const { start, end } = range ?? { start: 0, end: size };
+  return new Response(request.method === 'HEAD' ? null : piecesOf(content, start, end), {
     status: range ? 206 : 200,
     headers: {
       ...headers,
       'accept-ranges': 'bytes',
-      'content-length': `${body.length}`,
-      ...(range && { 'content-range': `bytes ${range.start}-${range.end - 1}/${size}` }),
+      'content-length': `${end - start}`,
+      ...(range && { 'content-range': `bytes ${start}-${end - 1}/${size}` }),
+    },
+  });
+}
+
+function piecesOf(content: Content, start: number, end: number): ReadableStream<Uint8Array> {
+  let next = start;
+  return new ReadableStream({
+    async pull(controller) {
+      const pieceEnd = Math.min(next + PIECE_BYTES, end);
+      controller.enqueue(await content.read(next, pieceEnd));
+      next = pieceEnd;
+      if (next === end) controller.close();
     },
   });
 }

@@ -114,7 +114,7 @@ class Route {
       throw new Refusal(404, `This path is not part of the chat route at ${this.api}.`);
     const [, id, stream, file] = path;
     const onRoot = this.options.owner ? ['GET', 'POST'] : ['POST'];
-    const methods = id === undefined ? onRoot : file ? ['GET'] : ['GET', 'DELETE'];
+    const methods = id === undefined ? onRoot : file ? ['GET', 'HEAD'] : ['GET', 'DELETE'];
     if (!methods.includes(method))
       return new Response(`Use ${methods.join(' or ')}.`, {
         status: 405,
@@ -122,7 +122,7 @@ class Route {
       });
     if (id === undefined) return method === 'GET' ? this.list(request, searchParams) : this.post(request);
     const chatId = checkedId('chat', id.replace(/%3A|%40/gi, decodeURIComponent));
-    const action = method === 'GET' ? 'read' : stream ? 'stop' : 'delete';
+    const action = method !== 'DELETE' ? 'read' : stream ? 'stop' : 'delete';
     const history = await this.open({ request, chatId, action });
     if (file) {
       const response = await history.files().respond(request, file, searchParams.get('type') ?? '');

@@ -2,6 +2,7 @@
 // generate files, and read the provider's requests and the stored objects.
 import { createCipheriv } from 'node:crypto';
 import { eraseChat } from '@agentstate/ai-sdk';
+import { Namespace } from '@agentstate/client';
 import { type FileUIPart, isFileUIPart, isToolUIPart, simulateReadableStream, tool } from 'ai';
 import { MockLanguageModelV4 } from 'ai/test';
 import { z } from 'zod';
@@ -157,6 +158,33 @@ it('a file is served in ranges, without which Safari plays no media', async () =
     });
   }
 });
+
+it.each([3_000_000, 3_000_001, 3_000_002])(
+  'a range reads only its part of a file of %i bytes',
+  async (size) => {
+    const [app, video] = [start(), Buffer.from(base64Of(size), 'base64')];
+    app.worker();
+    await app.page().sendMessage({ text: 'Look', files: [fileOf(video.toString('base64'), 'video/mp4')] });
+    const url = (await app.read()).messages[0]?.parts.find(isFileUIPart)?.url as string;
+    const bytesOf = async (range: string): Promise<Buffer> =>
+      Buffer.from(await (await app.fetch(url, { headers: { range } })).arrayBuffer());
+    expect((await bytesOf('bytes=1-')).equals(video.subarray(1))).toBe(true);
+
+    const reads = vi.spyOn(Namespace.prototype, 'getMany');
+    onTestFinished(() => reads.mockRestore());
+    // The first part ends after 98,304 bytes.
+    expect(await bytesOf('bytes=98303-98305')).toEqual(video.subarray(98_303, 98_306));
+    const parts = reads.mock.calls.flatMap(([ids]) => [...ids]).filter((id) => id.includes('/part/'));
+    expect(parts.map((id) => id.split('/').at(-1))).toEqual(['30', '0', '1']);
+
+    const head = await app.fetch(url, { method: 'HEAD' });
+    expect([head.status, head.headers.get('content-length'), await head.text()]).toEqual([
+      200,
+      `${size}`,
+      '',
+    ]);
+  },
+);
 
 it('too many files are refused', async () => {
   const parts = Array<FileUIPart>(65).fill(fileOf('AAAA'));

@@ -12,7 +12,14 @@ export {
   type SessionMatch,
   type SessionSummary,
 } from './listing.js';
-export { type Change, type ChunkVersion, type HeadBody, type SessionLabels, SessionLog } from './log.js';
+export {
+  type AttachmentSlice,
+  type Change,
+  type ChunkVersion,
+  type HeadBody,
+  type SessionLabels,
+  SessionLog,
+} from './log.js';
 export { labelSession, SessionLogs, type SessionLogsOptions, type TransactOptions } from './logs.js';
 export { LATEST } from './objects.js';
 export { type Message, refuseOddNumber, segment, type SessionStatus, textOf } from './texts.js';

@@ -46,6 +46,13 @@ type Head = StoredObject<HeadBody>;
 interface Inline {
   readonly text: string;
 }
+/** A part of an attachment. */
+export interface AttachmentSlice {
+  /** The length of the whole attachment. */
+  readonly length: number;
+  /** The requested characters. */
+  readonly text: string;
+}
 interface Upload {
   readonly upload: string;
   readonly parts: number;
@@ -179,6 +186,22 @@ export class SessionLog {
   async attachment(name: string): Promise<string | undefined> {
     const [found] = await this.objects.get<Upload>([this.idOf(`attachment/${segment(name)}`)]);
     return found && this.textOf(found.body);
+  }
+
+  /**
+   * Returns the length of an attachment that consists of ASCII, and the characters that `slice(start, end)` would return.
+   * It reads only the parts that contain them.
+   */
+  async attachmentSlice(name: string, start: number, end = Infinity): Promise<AttachmentSlice | undefined> {
+    const [found] = await this.objects.get<Upload>([this.idOf(`attachment/${segment(name)}`)]);
+    if (!found) return undefined;
+    const { size: length = 0, parts } = found.body;
+    const first = start < 0 ? Math.max(0, length + start) : start;
+    const firstPart = Math.floor(first / PART_CHARACTERS);
+    const endPart = Math.min(Math.ceil(end / PART_CHARACTERS), parts);
+    const text = await this.textOf({ ...found.body, parts: endPart }, firstPart);
+    const skipped = firstPart * PART_CHARACTERS;
+    return { length, text: text.slice(first - skipped, end - skipped) };
   }
 
   /** Commits only these labels. `name` is the id of the session, in case the log has none. */
@@ -358,10 +381,10 @@ export class SessionLog {
     return found as StoredObject<Body>[];
   }
 
-  private async textOf(chunk: Chunk): Promise<string> {
+  private async textOf(chunk: Chunk, firstPart = 0): Promise<string> {
     if ('text' in chunk) return chunk.text;
     let text = '';
-    for (let from = 0; from < chunk.parts; from += PARTS_PER_READ) {
+    for (let from = firstPart; from < chunk.parts; from += PARTS_PER_READ) {
       const to = Math.min(from + PARTS_PER_READ, chunk.parts);
       for (const { body } of await this.get<Inline>(`part/${chunk.upload}`, from, to)) text += body.text;
     }
