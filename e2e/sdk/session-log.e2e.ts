@@ -1,5 +1,6 @@
+import { once } from 'node:events';
 import { seededRandom } from '#testkit';
-import { Client, type Namespace } from '../../sdks/typescript/client/src';
+import { Client, type Namespace, type RunHandler } from '../../sdks/typescript/client/src';
 import {
   type Change,
   labelSession,
@@ -170,11 +171,16 @@ describe('the session log', () => {
     const names = { 'a/': 'a', 'chat/b/': 'b', 'other/a/': 'a', 'sleeps/': 'sleeps' };
     for (const [prefix, name] of Object.entries(names))
       await append(open(), prefix, { text: '[]', name, owner: 'ada', messages });
-    serving = runs.serve((run) => (run.thread === 'sleeps' ? run.sleep('day', 86_400) : run.ask('ok')), {
-      signal: stop.signal,
-    });
+    const handler: RunHandler = (run) => {
+      if (run.thread === 'sleeps') return run.sleep('day', 86_400);
+      if (run.thread !== 'b') return run.ask('ok');
+      // This run stays `running`, because another branch works.
+      return Promise.all([run.ask('ok'), run.once('work', () => once(run.signal, 'abort').then(() => null))]);
+    };
+    serving = runs.serve(handler, { concurrency: 2, signal: stop.signal });
     for (const id of ['sleeps', 'a', 'b', 'without-session']) await runs.send(id, null, { id });
-    for (const id of ['a', 'b', 'without-session']) await runs.wait(id);
+    for (const id of ['a', 'without-session']) await runs.wait(id);
+    await until('the question of b', async () => (await runs.get('b')).questions.length > 0);
     const [waiting, idle] = [
       ['chat/b/ waiting', 'a/ waiting'],
       ['sleeps/ idle', 'other/a/ idle'],

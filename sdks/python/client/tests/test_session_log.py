@@ -233,17 +233,23 @@ async def test_a_session_is_waiting_while_its_run_waits_for_an_answer(sessions: 
         return [f"{one.prefix} {one.status}" for one in found]
 
     async def handle(run: AsyncRunContext) -> None:
+        if run.thread == "b":
+            # This run stays running, because another branch works.
+            await asyncio.gather(run.ask("ok"), run.once("work", asyncio.Event().wait))
         await (run.sleep("day", 86_400) if run.thread == "sleeps" else run.ask("ok"))
 
     for prefix, name in {"a/": "a", "chat/b/": "b", "other/a/": "a", "sleeps/": "sleeps"}.items():
         await append(sessions.logs(), prefix, "[]", name=name, owner="ada", messages=[Message("user", "kettle")])
     async with AsyncClient(sessions.url) as client:
         runs = client.runs(sessions.objects.name)
-        worker = asyncio.create_task(runs.serve(handle))
+        worker = asyncio.create_task(runs.serve(handle, concurrency=2, drain_seconds=0))
         for id in ("sleeps", "a", "b", "without-session"):
             await runs.send(id, None, id=id)
-        for id in ("a", "b", "without-session"):
+        for id in ("a", "without-session"):
             await runs.wait(id)
+        async for event in runs.events("b"):
+            if event.type == "waiting":
+                break
         waiting, idle = ["chat/b/ waiting", "a/ waiting"], ["sleeps/ idle", "other/a/ idle"]
         assert await listed() == idle + waiting
         for options in ({}, {"owner": "ada"}, {"words": "kettle"}):

@@ -25,4 +25,4 @@ async def waiting_threads(
     queues = await get(queue_ids) if queue_ids else []
     run_ids = [f"runs/run/{id}" for queue in queues if queue for id in queue.body.get("runs", ())[:1]]
     runs = await get(run_ids) if run_ids else []
-    return {run.tags["thread"] for run in runs if run and run.tags.get("status") == "waiting"}
+    return {run.tags["thread"] for run in runs if run and run.body.get("questions")}

@@ -138,8 +138,19 @@ async def _with_status_of_runs(objects: Objects, sessions: Sequence[SessionSumma
 
 
 async def _sessions_of_waiting_runs(objects: Objects) -> list[SessionSummary]:
-    runs = await objects.query({"type": "runs.run", "tags": {"status": "waiting"}, "fields": []})
-    ids = [f"{prefix}head" for run in runs for prefix in _prefixes_of(run.tags["thread"])]
+    where = {"$.questions[0]": {"exists": True}}
+    threads: set[str] = set()
+    # A run with an open question is running or queued while another of its branches has work.
+    for status in ("waiting", "running", "queued"):
+        query: Query = {
+            "type": "runs.run",
+            "tags": {"status": status},
+            "where": where,
+            "allow_scan": True,
+            "fields": [],
+        }
+        threads.update(run.tags["thread"] for run in await objects.query(query))
+    ids = [f"{prefix}head" for thread in threads for prefix in _prefixes_of(thread)]
     heads = await objects.get(ids) if ids else []
     return [_summary_of(head)._replace(status="waiting") for head in heads if head and head.type == HEAD]
 
