@@ -9,7 +9,7 @@ const LEASE_TTLS_MS = [300, 800, 1_500];
 /** The other claims are those of a worker of 0.3. */
 const LISTENS_SHARE = 0.7;
 
-/** Follows the scripts of runs by the protocol of docs/reference/runs.md. It dies, fails and repeats its requests. */
+/** Follows the scripts of runs by the protocol of docs/reference/run-workers.md. It dies, fails and repeats its requests. */
 export class RunWorker {
   private count = 0;
 

@@ -171,7 +171,7 @@ class ReportedView {
   held_back?: true;
 }
 
-/** The routes of workers; see docs/reference/runs.md. */
+/** The routes of workers; see docs/reference/run-workers.md. */
 @ApiTags('runs')
 @Controller()
 export class WorkersController {
