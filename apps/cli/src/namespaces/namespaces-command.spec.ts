@@ -39,6 +39,28 @@ test('set sends the settings and prints the result', async () => {
   expect(received()).toEqual([`PUT ${PATH} ${body}`]);
 });
 
+test('set warns if it removes a pin, unless that is confirmed', async () => {
+  const unpinned = { status: 200, text: JSON.stringify({ ...PINNED, regions: null }) };
+  node.reply = { ...node.reply, next: unpinned };
+  expect((await run('set agent://demo --max-qps 5')).err).toContain('no longer pinned to eu, us');
+  expect((await run('set agent://demo --max-qps 5')).err).toBe('');
+  expect((await run('set agent://demo --unpin')).err).toBe('');
+  expect(received().at(-1)).toBe(`PUT ${PATH} {"regions":null}`);
+});
+
+test('list shows the pin that a namespace inherits from its longest pattern', async () => {
+  const patterns = [
+    { ...PINNED, ns: 't/*' },
+    { ...PINNED, ns: 't/eu/*', regions: ['eu'] },
+  ];
+  const next = { status: 200, text: '[{"ns":"t/eu/1"},{"ns":"t/2"}]' };
+  node.reply = { status: 200, text: JSON.stringify(patterns), next };
+  expect((await run('list')).out.match(/^t\S+\d +\S+ +as \S+/gm)).toEqual([
+    't/eu/1     eu       as t/eu/*',
+    't/2        eu,us    as t/*',
+  ]);
+});
+
 test('usage prints the reachable namespaces, names the others, and fails if some are absent', async () => {
   node.reply = { status: 200, text: '[{"ns":"pinned","unreachable":true}]' };
   expect(await run('usage')).toMatchObject({

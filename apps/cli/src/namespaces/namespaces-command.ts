@@ -1,4 +1,4 @@
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { ApiError, PermissionDeniedError } from '#client';
 import type { DiskShortage, SearchSettings } from '#client';
 import { describeBytes } from '#contracts';
@@ -45,7 +45,8 @@ Examples:
   $ agentstate namespaces set agent://memory --search-text '$.text' --search-vector '$.embedding' --dimensions 384
 `;
 const USAGE_HELP = `
-Lists the namespaces with objects that the token may read. Needs a token with GET.
+Lists the namespaces with objects that the token may read. Needs a token with GET. A node omits the namespaces that are
+pinned to other regions, so run the command in each region.
 
 Examples:
   $ agentstate namespaces usage
@@ -145,6 +146,7 @@ function setCommand(terminal: Terminal): Command {
     .description('replace the settings of a namespace')
     .argument('<namespace>', 'name of the namespace, or a pattern such as t/eu/*')
     .option('--regions <list>', 'pin the namespace to these regions, comma-separated (default: any region)')
+    .addOption(new Option('--unpin', 'confirm that its region pin is removed').conflicts('regions'))
     .option('--home-region <region>', 'region that leads the namespace (default: follow the callers)')
     .option('--reads <mode>', 'quorum (default), or lease: no round trip, but relies on clocks')
     .option(
@@ -174,14 +176,27 @@ function setCommand(terminal: Terminal): Command {
     .option('--metric <name>', 'cosine (default), dot or euclidean')
     .action(async (ns: string, options: RequestOptions & SettingOptions) => {
       const settings = settingsOf(options);
-      const one = (await new AdminClient(options, terminal).send('PUT', pathOf(ns), settings)) as Namespace;
+      const admin = new AdminClient(options, terminal);
+      const pin = 'regions' in settings ? undefined : await pinOf(admin, ns);
+      const one = (await admin.send('PUT', pathOf(ns), settings)) as Namespace;
       print(terminal, options, one, explainNamespaces([one]));
+      if (pin && !regionsOf(one))
+        terminal.err(
+          `${ns} is no longer pinned to ${pin.join(', ')}, so its data moves to all regions. To keep the pin, repeat the command with --regions ${pin.join()}.\n`,
+        );
     });
+}
+
+/** A namespace without settings has none. Any other error also fails the request that follows. */
+async function pinOf(admin: AdminClient, ns: string): Promise<readonly string[] | null | undefined> {
+  const before = await admin.send('GET', pathOf(ns)).catch(() => undefined);
+  return (before as Namespace | undefined)?.regions;
 }
 
 /** Options of `namespaces set`, unparsed. */
 interface SettingOptions {
   readonly regions?: string;
+  readonly unpin?: true;
   readonly homeRegion?: string;
   readonly reads?: string;
   readonly runs?: string;
@@ -209,6 +224,7 @@ interface SettingOptions {
 function settingsOf(options: SettingOptions): object {
   return {
     ...(options.regions !== undefined && { regions: listOf(options.regions) }),
+    ...(options.unpin && { regions: null }),
     home_region: options.homeRegion,
     reads: options.reads,
     runs: options.runs,
@@ -310,7 +326,7 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
   if (namespaces.length + withDefaults.length === 0) return 'No namespace has settings or objects.\n';
   const rows = namespaces.map((one) => [
     one.ns,
-    `${(one.effective ?? one).regions?.join(',') ?? 'any'}${one.home_region ? ` (home ${one.home_region})` : ''}`,
+    `${regionsOf(one)?.join(',') ?? 'any'}${one.home_region ? ` (home ${one.home_region})` : ''}`,
     `${one.replicas}${one.under_replicated ? ' (too few nodes)' : ''}`,
     Object.entries(one.read_replicas)
       .map(([region, count]) => `${region}=${count}`)
@@ -323,9 +339,21 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
   const text = table([
     ['NAMESPACE', 'REGIONS', 'REPLICAS', 'READERS', 'GROUP', 'STATE', 'LIMITS', 'INDEXES'],
     ...rows,
-    ...withDefaults.map((ns) => [ns, 'any', 'default', '-', '-', 'active', '-', '-']),
+    ...withDefaults.map((ns) => inheritedRow(ns, namespaces)),
   ]);
   return text + diskWaitLines(namespaces.flatMap((namespace) => namespace.waiting_for_disk ?? []));
+}
+
+const regionsOf = (one: Namespace): readonly string[] | null => (one.effective ?? one).regions;
+
+/** A namespace without settings has those of the longest pattern that matches it. */
+function inheritedRow(ns: string, configured: readonly Namespace[]): string[] {
+  const [pattern] = configured
+    .filter((one) => one.ns.endsWith('*') && ns.startsWith(one.ns.slice(0, -1)))
+    .sort((a, b) => b.ns.length - a.ns.length);
+  if (!pattern) return [ns, 'any', 'default', '-', '-', 'active', '-', '-'];
+  const inherited = `as ${pattern.ns}`;
+  return [ns, regionsOf(pattern)?.join(',') ?? 'any', inherited, '-', '-', pattern.state, inherited, '-'];
 }
 
 function stateOf({ state, moving_to_group_id: target, unreachable }: Namespace): string {

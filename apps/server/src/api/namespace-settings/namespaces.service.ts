@@ -87,7 +87,7 @@ export class NamespacesService {
     if (enclosing?.regions?.every((region) => regions.includes(region))) return;
     throw new StateError(
       'conflict',
-      `${ns} is pinned to ${regions.join(', ')}, and this request would remove the pin. Repeat its regions, or send "regions": null to remove it.`,
+      `${ns} is pinned to ${regions.join(', ')}, and this request would remove the pin. Repeat its regions, or send "regions": null (--unpin on the command line) to remove it.`,
     );
   }
 
