@@ -291,12 +291,12 @@ function explainRemoval({ ns, hasBegun }: RepeatedRemoval): string {
 
 function explainLost({ group, namespaces, isAllowed, isDefault }: LostGroup, isMissing: boolean): string {
   const others = isDefault ? ['its namespaces without settings'] : [];
-  const what = [...namespaces, ...others].join(', ') || 'no namespace';
+  const what = [...namespaces, ...others].join(', ');
   const after = isAllowed
     ? 'these namespaces are now empty'
     : 'these namespaces are unavailable, because they are pinned to other regions';
   const why = isMissing ? 'was unavailable and is missing' : 'had no replica on this node';
-  return `group ${group} ${why}; ${after}: ${what}`;
+  return `group ${group} ${why}; ${what === '' ? 'it served no namespace' : `${after}: ${what}`}`;
 }
 
 const WIDTH = 30;
