@@ -1,1 +1,1 @@
-"""Support for released programs and workers. docs/reference/runs.md names each fallback."""
+"""Support for released programs and workers. docs/reference/runs.md and upgrade.md describe the fallbacks."""
