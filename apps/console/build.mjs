@@ -3,19 +3,20 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { build } from 'esbuild';
-import { bundledPackages, licensesOf } from '../../tools/runner/licenses.mjs';
+import { inRoot, ROOT } from '../../tools/runner/root.mjs';
+import { bundledPackages, componentOf } from '../../tools/sbom/components.mjs';
+import { noticesOf } from '../../tools/sbom/documents.mjs';
 
-const inConsole = (...parts) => path.resolve(import.meta.dirname, ...parts);
-const outdir = inConsole('../../dist/program/console');
+const outdir = inRoot('dist/program/console');
 
 rmSync(outdir, { recursive: true, force: true });
 const { metafile } = await build({
-  absWorkingDir: inConsole(),
+  absWorkingDir: ROOT,
   entryPoints: [
-    { in: 'src/main.tsx', out: 'console' },
-    { in: 'src/style.css', out: 'console' },
-    { in: 'src/index.html', out: 'index' },
-    { in: 'src/icon.svg', out: 'icon' },
+    { in: 'apps/console/src/main.tsx', out: 'console' },
+    { in: 'apps/console/src/style.css', out: 'console' },
+    { in: 'apps/console/src/index.html', out: 'index' },
+    { in: 'apps/console/src/icon.svg', out: 'icon' },
     { in: '@fontsource-variable/inter/files/inter-latin-wght-normal.woff2', out: 'inter' },
   ],
   loader: { '.html': 'copy', '.svg': 'copy', '.woff2': 'copy' },
@@ -31,12 +32,12 @@ const { metafile } = await build({
   logLevel: 'warning',
 });
 
-writeFileSync(
-  path.join(outdir, 'licenses.txt'),
-  licensesOf(bundledPackages(metafile).map((folder) => inConsole(folder))),
-);
+const components = bundledPackages([metafile]).map((folder) => componentOf(inRoot(folder)));
+writeFileSync(path.join(outdir, 'licenses.txt'), noticesOf(components));
+// tools/runner/bundle.mjs adds these packages to the notices and the SBOM of the program.
+writeFileSync(inRoot('dist/console-metafile.json'), JSON.stringify(metafile));
 
 for (const output of Object.keys(metafile.outputs).filter((name) => /\.(js|css)$/.test(name))) {
-  const file = inConsole(output);
+  const file = inRoot(output);
   writeFileSync(`${file}.gz`, gzipSync(readFileSync(file), { level: 9 }));
 }

@@ -47,6 +47,11 @@ const LICENSES: ReadonlySet<string> = new Set([
   'CC0-1.0',
   // Used by argparse, a port of the Python module.
   'Python-2.0',
+  // The console's font. It must not be sold alone, and a modified font must keep this license.
+  'OFL-1.1',
+  // Compression libraries in RocksDB. Their origin must not be misrepresented, and modified sources must be marked.
+  'Zlib',
+  'bzip2-1.0.6',
 ]);
 
 /** Packages with an install script. `.npmrc` disables all of them; review the script before adding a package. */
@@ -141,7 +146,7 @@ function licenseOf({ license, licenses }: Manifest): string {
 }
 
 /** Evaluates an SPDX expression without nesting: every part of an AND and one part of an OR must be allowed. */
-function isAllowed(expression: string): boolean {
+export function isAllowed(expression: string): boolean {
   const bare = expression.replace(/[()]/g, '');
   return bare
     .split(' OR ')

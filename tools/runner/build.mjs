@@ -99,7 +99,7 @@ function sourceHash() {
 }
 
 /** Specs are not compiled, so that changing one does not cost a build. */
-const isSource = (name) => /\.(tsx?|mjs|json|css|html|svg)$/.test(name) && !name.endsWith('.spec.ts');
+const isSource = (name) => /\.(tsx?|mjs|json|css|html|svg|txt)$/.test(name) && !name.endsWith('.spec.ts');
 
 function sourcesUnder(folder) {
   if (!existsSync(inRoot(folder))) return [];

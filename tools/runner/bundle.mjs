@@ -6,7 +6,8 @@ import { createRequire } from 'node:module';
 import path from 'node:path';
 import { build } from 'esbuild';
 import ts from 'typescript';
-import { bundledPackages, licensesOf } from './licenses.mjs';
+import { bundledPackages, componentOf } from '../sbom/components.mjs';
+import { writeNoticesAndSbom } from '../sbom/documents.mjs';
 import { inRoot, ROOT } from './root.mjs';
 
 const require = createRequire(import.meta.url);
@@ -41,8 +42,13 @@ const smallProgram = {
       path: `./${SEPARATE[name].out}.js`,
       external: true,
     }));
-    // class-validator loads these tables for `@IsPhoneNumber`, which no request has.
-    onLoad({ filter: /[\\/]libphonenumber-js[\\/]/ }, () => ({ contents: '' }));
+    // class-validator loads these tables for `@IsPhoneNumber`, which no request has. The empty module has no path in
+    // node_modules, so the SBOM doesn't list the package.
+    onResolve({ filter: /^libphonenumber-js(\/|$)/ }, ({ path: name }) => ({
+      path: name,
+      namespace: 'empty',
+    }));
+    onLoad({ filter: /./, namespace: 'empty' }, () => ({ contents: '' }));
     onLoad({ filter: /[\\/]swagger-ui-dist[\\/]absolute-path\.js$/ }, () => ({
       contents: "module.exports = () => require('node:path').join(__dirname, 'swagger-ui');",
     }));
@@ -88,7 +94,7 @@ const bundle = inProgram('agentstate.js');
 const escaped = (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
 writeFileSync(bundle, readFileSync(bundle, 'utf8').replace(/[\u0080-\uffff]/g, escaped));
 
-const { version } = JSON.parse(readFileSync(inRoot('package.json'), 'utf8'));
+const { name, version } = JSON.parse(readFileSync(inRoot('package.json'), 'utf8'));
 const digest = hash('sha256', readFileSync(bundle)).slice(0, 16);
 const imports = { '#write-worker': './write-worker.js', '#search-worker': './search-worker.js' };
 writeFileSync(
@@ -100,15 +106,24 @@ for (const file of readdirSync(inProgram())) if (file.endsWith('.cache')) rmSync
 const testing = readFileSync(inRoot('apps/testing/src/main.ts'), 'utf8');
 writeFileSync(inProgram('testing.d.ts'), ts.transpileDeclaration(testing, {}).outputText);
 
-const packages = bundledPackages({
-  inputs: Object.assign({}, ...builds.map(({ metafile }) => metafile.inputs)),
-});
-writeFileSync(inProgram('licenses.txt'), licensesOf(packages.map((folder) => inRoot(folder))));
-// tools/packages checks their licenses and known vulnerabilities.
+const metafiles = [
+  ...builds.map(({ metafile }) => metafile),
+  JSON.parse(readFileSync(inRoot('dist/console-metafile.json'), 'utf8')),
+];
+// The files that are copied below belong to packages that are also in the bundles.
+const packages = bundledPackages(metafiles);
+writeNoticesAndSbom(
+  inProgram(),
+  { name, version },
+  packages.map((folder) => componentOf(inRoot(folder))),
+);
+// tools/packages checks their licenses and known vulnerabilities, and tools/release divides them among its packages.
 writeFileSync(inRoot('dist/bundled-packages.json'), JSON.stringify(packages));
+// tools/sbom searches the inputs for embedded packages.
+writeFileSync(inRoot('dist/metafiles.json'), JSON.stringify(metafiles));
 
 const swagger = inRoot('node_modules/swagger-ui-dist');
-for (const file of readdirSync(swagger).filter((name) => SWAGGER_FILES.test(name)))
+for (const file of readdirSync(swagger).filter((entry) => SWAGGER_FILES.test(entry)))
   cpSync(path.join(swagger, file), inProgram('swagger-ui', file));
 
 // The RocksDB package selects the native module for this machine. A copy is replaced, not overwritten, because a running
