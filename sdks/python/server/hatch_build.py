@@ -11,6 +11,7 @@ import re
 import shutil
 import subprocess
 import sysconfig
+import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -37,6 +38,16 @@ class ProgramHook(BuildHookInterface):
         build_data.update(pure_python=False, tag=f"py3-none-{platform}")
         for part in ("bin/agentstate", "bin/load-program.cjs", "dist/program"):
             build_data["force_include"][str(program / part)] = f"agentstate_server/_program/{part}"
+        # PEP 770 and PEP 639 give the SBOM and the notices a place in .dist-info. The program keeps its copies.
+        build_data["sbom_files"].append(str(program / "dist/program/sbom.cdx.json"))
+        # `force_include` has one target for each source, so the notices need a second file.
+        self.copies = tempfile.TemporaryDirectory()
+        notices = shutil.copy(program / "dist/program/licenses.txt", self.copies.name)
+        dist_info = f"agentstate_server-{self.metadata.version}.dist-info"
+        build_data["force_include"][notices] = f"{dist_info}/licenses/licenses.txt"
+
+    def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
+        self.copies.cleanup()
 
     def build_checkout(self) -> Path:
         checkout = Path(self.root, "../../..").resolve()
