@@ -37,7 +37,7 @@ async function install(folder: string): Promise<[string, ...string[]]> {
     `--to=${folder}`,
   ];
   await run(process.execPath, release, { cwd: ROOT });
-  const [server, native] = (await readdir(folder)).sort();
+  const [server, native] = (await readdir(folder)).filter((file) => file.endsWith('.tgz')).sort();
   const packed = await run('tar', ['-xzOf', server!, 'package/package.json'], { cwd: folder });
   const { optionalDependencies } = JSON.parse(packed.stdout) as {
     optionalDependencies: Record<string, string>;

@@ -1,8 +1,11 @@
 import { execFile } from 'node:child_process';
-import { cp, readdir, writeFile } from 'node:fs/promises';
+import { hash } from 'node:crypto';
+import { cp, readdir, readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { promisify } from 'node:util';
+import { strFromU8, unzipSync } from 'fflate';
 import { Scratch } from '../../tools/launcher/scratch';
+import { type Sbom, schemaErrorsOf } from '../../tools/sbom/schema';
 import { Client } from '../launcher/client';
 
 // Goal: the server works without its checkout. Method: install the tarball and the wheel into empty projects.
@@ -42,6 +45,12 @@ describe('the npm package', () => {
     expect(packed.unpackedSize).toBeLessThan(60_000_000);
   });
 
+  test('contains the notices and the SBOM', () => {
+    expect(packed.files.map((file) => file.path)).toEqual(
+      expect.arrayContaining(['dist/program/licenses.txt', 'dist/program/sbom.cdx.json']),
+    );
+  });
+
   test.each(NODES)('installs without a registry or scripts, and serves on Node %s', async (version) => {
     const cwd = await emptyProject();
     const PATH = `${tools}/node_modules/node-${version}/bin${path.delimiter}${process.env['PATH']}`;
@@ -66,6 +75,58 @@ describe('the npm package', () => {
     const node = await scratch.start({ dataDir: await scratch.folder(), command, environment: { PATH } });
     expect((await new Client(node.url, 'agent://demo').put('a', { body: 1 })).status).toBe(200);
     expect(await node.stop()).toEqual({ code: 0, signal: null });
+  });
+});
+
+describe('the artifacts of a release', () => {
+  let folder: string;
+  let artifacts: string[];
+  beforeAll(async () => {
+    folder = await scratch.folder();
+    const build = ['tools/release/build.mjs', '--platform=linux-x64-glibc', `--to=${folder}`];
+    await run(process.execPath, build, { cwd: ROOT });
+    artifacts = (await readdir(folder)).filter((file) => /\.(tgz|tar\.gz|whl)$/.test(file));
+  });
+  const read = (file: string): Promise<Buffer> => readFile(path.join(folder, file));
+  const sbomOf = async (artifact: string): Promise<Sbom> =>
+    JSON.parse(String(await read(`${artifact}.cdx.json`))) as Sbom;
+
+  async function extract(artifact: string, file: string): Promise<string> {
+    if (artifact.endsWith('.whl')) {
+      const entries = unzipSync(await read(artifact), { filter: ({ name }) => name.endsWith(file) });
+      return strFromU8(Object.values(entries)[0]!);
+    }
+    return (await run('tar', ['-xzOf', artifact, `package/${file}`], { cwd: folder, maxBuffer: 2 ** 24 }))
+      .stdout;
+  }
+
+  test('each have a checksum and a valid SBOM', async () => {
+    expect(artifacts.length).toBeGreaterThan(10);
+    const checksums = String(await read('SHA256SUMS'));
+    for (const artifact of artifacts) {
+      const digest = hash('sha256', await read(artifact));
+      expect(checksums).toContain(`${digest}  ${artifact}\n`);
+      const sbom = await sbomOf(artifact);
+      expect(await schemaErrorsOf(sbom)).toBeNull();
+      expect(sbom.serialNumber).toBeDefined();
+      expect(sbom.metadata.component.hashes).toEqual([{ alg: 'SHA-256', content: digest }]);
+      expect(sbom.metadata.component.purl).toMatch(/^pkg:(npm\/%40agentstate\/|pypi\/agentstate-)[\w-]+@\d/);
+    }
+  });
+
+  test.each([
+    ['agentstate-server-\\d', 'dist/program/', 'dist/program/', ['fastify', 'react']],
+    ['agentstate-server-linux', '', '', ['rocksdb']],
+    ['agentstate_server', '.dist-info/sboms/', '.dist-info/licenses/', ['fastify', 'react', 'rocksdb']],
+    ['agentstate_server', 'dist/program/', 'dist/program/', ['fastify', 'react', 'rocksdb']],
+  ])('%s contains its SBOM in "%s" and its notices in "%s"', async (start, sboms, licenses, expected) => {
+    const artifact = artifacts.find((file) => new RegExp(`^${start}`).test(file))!;
+    const { components } = JSON.parse(await extract(artifact, `${sboms}sbom.cdx.json`)) as Sbom;
+    expect((await sbomOf(artifact)).components).toEqual(components);
+    const notices = await extract(artifact, `${licenses}licenses.txt`);
+    const samples = ['fastify', 'react', 'rocksdb'];
+    expect(samples.filter((sample) => components.some(({ name }) => name === sample))).toEqual(expected);
+    expect(samples.filter((sample) => notices.includes(`=\n${sample} `))).toEqual(expected);
   });
 });
 

@@ -1,4 +1,5 @@
-// Builds the npm packages and wheels of a release from a built checkout: `npm run release -- [options]`.
+// Builds the npm packages and wheels of a release from a built checkout: `npm run release -- [options]`. Every artifact
+// in the destination gets an SBOM and a checksum, also a chart that is already there.
 import { execFileSync } from 'node:child_process';
 import {
   cpSync,
@@ -14,6 +15,10 @@ import os from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { inRoot } from '../runner/root.mjs';
+import { componentOf } from '../sbom/components.mjs';
+import { writeNoticesAndSbom } from '../sbom/documents.mjs';
+import { writeArtifactSboms } from './artifact-sboms.mjs';
+import { writeChecksums } from './checksums.mjs';
 import { downloadNativeModule, nativePackageOf, pack, PLATFORMS } from './platforms.mjs';
 
 const { values } = parseArgs({
@@ -29,6 +34,10 @@ const manifest = JSON.parse(readFileSync(inRoot('package.json'), 'utf8'));
 /** `npm pack` in the checkout includes the native module of this machine. A release has a package for each platform. */
 const NATIVE_MODULE = 'dist/program/rocksdb/build/Release/rocksdb-js.node';
 const server = path.join(work, 'server');
+const program = path.join(server, 'dist/program');
+const components = JSON.parse(readFileSync(inRoot('dist/bundled-packages.json'), 'utf8')).map((folder) =>
+  componentOf(inRoot(folder)),
+);
 
 try {
   mkdirSync(destination, { recursive: true });
@@ -44,12 +53,15 @@ try {
     if (values.only.includes('server')) packNativeModule(platform, native);
     if (!values.only.includes('wheels')) continue;
     cpSync(native, path.join(server, NATIVE_MODULE));
+    writeNoticesAndSbom(program, manifest, components);
     buildPython('server', ['--wheel'], {
       AGENTSTATE_WHEEL_PROGRAM: server,
       AGENTSTATE_WHEEL_PLATFORM: PLATFORMS[platform],
     });
   }
   if (values.only.includes('sdks')) packSdks();
+  writeArtifactSboms(destination);
+  writeChecksums(destination);
   console.log(readdirSync(destination).join('\n'));
 } finally {
   rmSync(work, { recursive: true });
@@ -72,6 +84,11 @@ function packServer() {
     devDependencies: undefined,
     overrides: undefined,
   };
+  const withoutNativeModule = components.map(({ embedded, ...component }) => ({
+    embedded: embedded.filter(({ isNative }) => !isNative),
+    ...component,
+  }));
+  writeNoticesAndSbom(program, manifest, withoutNativeModule);
   packWith(server, { ...manifest, ...forDevelopers, optionalDependencies });
 }
 
@@ -84,8 +101,11 @@ function packNativeModule(platform, native) {
   cpSync(native, path.join(folder, 'rocksdb-js.node'));
   cpSync(inRoot('node_modules/@harperfast/rocksdb-js/LICENSE'), path.join(folder, 'LICENSE'));
   const [system, cpu, libc] = platform.split('-');
+  const name = `${manifest.name}-${platform}`;
+  const binding = components.filter(({ embedded }) => embedded.some(({ isNative }) => isNative));
+  writeNoticesAndSbom(folder, { name, version: manifest.version }, binding);
   packWith(folder, {
-    name: `${manifest.name}-${platform}`,
+    name,
     version: manifest.version,
     description: `RocksDB for ${manifest.name} on ${platform}: the native module of @harperfast/rocksdb-js.`,
     license: 'Apache-2.0',
