@@ -35,7 +35,13 @@ test('sets every version, and the client that each adapter requires', () => {
   expect(adapters.length).toBeGreaterThan(5);
   expect([...adapters, 'package-lock.json'].filter((file) => count(file) !== 2)).toEqual([]);
   const others = changed.matching(/^(?!package-lock|docs)/);
-  expect(others.filter((file) => changed.text(file).includes(version))).toEqual([]);
+  // A dependency's 10.4.0 is not the version 0.4.0.
+  const hasOldVersion = (file: string) =>
+    changed
+      .text(file)
+      .match(/\d+\.\d+\.\d+/g)
+      ?.includes(version);
+  expect(others.filter(hasOldVersion)).toEqual([]);
 });
 
 test.each(['', 'v1.0.0', '1.0'])('refuses "%s"', (next) => {
