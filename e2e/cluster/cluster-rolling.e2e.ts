@@ -1,24 +1,16 @@
-import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import path from 'node:path';
 import { createSigner } from 'fast-jwt';
 import { Client as Sdk } from '../../sdks/typescript/client/src';
-import { until } from '../../tools/launcher/until';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { CountingWriters } from '../launcher/counting-writers';
+import { drainAndStop } from '../launcher/drain';
 import { Pace } from '../launcher/pace';
 
 const NS = 'agent://rolling';
 const WRITERS = 8;
 const pace = new Pace();
-
-/** The command in the chart's `preStop` hook. It signals process 1 of the container and waits before the stop. */
-const PRE_STOP = /"-c", "(kill -\w+) 1 && sleep/.exec(
-  readFileSync(path.join(__dirname, '../../deploy/helm/templates/statefulset.yaml'), 'utf8'),
-)?.[1];
 
 /**
  * Goal: a rolling restart, also with new settings, does not affect programs that use the SDK. Method: real processes
@@ -122,19 +114,6 @@ async function restart(
   await pace.atFullSpeed(() => drainAndStop(node));
   await node.start(environment);
   await cluster.ready();
-}
-
-async function drainAndStop(node: ClusterNode): Promise<void> {
-  execFileSync('/bin/sh', ['-c', `${PRE_STOP ?? 'false'} ${node.processId}`]);
-  await until(`${node.name} to report that it is draining`, async () => {
-    const { status, headers } = await fetch(`${node.url}/ready`);
-    return status === 503 && headers.get('connection') !== 'close';
-  });
-  await until(`${node.name} to lead no group`, async () => {
-    const groups = await Promise.all([0, 1].map((group) => node.group(group)));
-    return groups.every((metrics) => metrics?.isLeader === false);
-  });
-  expect(await node.terminate()).toEqual({ code: 0, signal: null });
 }
 
 interface Key {
