@@ -14,11 +14,13 @@ export interface RunOptions {
   readonly environment?: Readonly<Record<string, string>>;
   /** A module to load before the program. */
   readonly before?: string;
+  /** The `bin/agentstate` of another release. */
+  readonly program?: string;
 }
 
 /** Runs a command of `bin/agentstate` until it ends. */
 export function agentstate(args: readonly string[], options: RunOptions = {}): Promise<CommandResult> {
-  const { environment, before } = options;
+  const { environment, before, program = AGENTSTATE } = options;
   const env = {
     ...process.env,
     // Loading the machine's certificates takes a fifth of a short command's time.
@@ -28,7 +30,7 @@ export function agentstate(args: readonly string[], options: RunOptions = {}): P
     ...environment,
   };
   return new Promise((resolve) => {
-    execFile(AGENTSTATE, args, { env, maxBuffer: 64 * 1024 * 1024 }, (error, out, err) => {
+    execFile(program, args, { env, maxBuffer: 64 * 1024 * 1024 }, (error, out, err) => {
       const signal = error?.signal ?? undefined;
       const code = error === null ? 0 : signal === undefined ? Number(error.code) : -1;
       resolve({ code, signal, out, err });

@@ -1,25 +1,16 @@
-import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { buildSync } from 'esbuild';
+import type * as Sdk from '../../sdks/typescript/client/src';
+import { unpackCommit } from './released-commits';
 
 const ROOT = path.join(__dirname, '../..');
 const SOURCES = ['sdks/python/client/src', 'sdks/typescript/client/src'];
 
-export const COMMIT_OF_0_3 = 'dc83001d';
-
-/** A shallow clone and a source archive lack the commits of earlier releases. */
-export function hasCommit(commit: string): boolean {
-  return spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).status === 0;
-}
-
 /** Puts the clients of a commit into a folder, with today's scripted workers. Returns its folder `sdks`. */
 export function unpackSdks(commit: string, folder: string): string {
   const sdks = path.join(folder, 'sdks');
-  execFileSync('git', ['archive', '--output', path.join(folder, 'sdks.tar'), commit, ...SOURCES], {
-    cwd: ROOT,
-  });
-  execFileSync('tar', ['-xf', 'sdks.tar'], { cwd: folder });
+  unpackCommit(commit, folder, SOURCES);
   cpSync(path.join(ROOT, 'sdks/runs'), path.join(sdks, 'runs'), { recursive: true });
   buildSync({
     entryPoints: [path.join(sdks, 'typescript/client/src/index.ts')],
@@ -34,4 +25,9 @@ export function unpackSdks(commit: string, folder: string): string {
     JSON.stringify({ imports: { '#client': './client.mjs' } }),
   );
   return sdks;
+}
+
+/** Loads the TypeScript client of `unpackSdks` into this process. It lacks the later parts of its type. */
+export function importClient(sdks: string): Promise<typeof Sdk> {
+  return import(path.join(sdks, 'typescript/client/src/index.ts')) as Promise<typeof Sdk>;
 }

@@ -4,7 +4,8 @@ import { SeededStream } from '#testkit';
 import { Client, type Run, type RunEvent, type Runs, validOutput } from '../../sdks/typescript/client/src';
 import { Scratch } from '../../tools/launcher/scratch';
 import { type Constructs, generateHandler, type Steps } from '../launcher/generated-handlers';
-import { COMMIT_OF_0_3, hasCommit, unpackSdks } from '../launcher/released-sdks';
+import { COMMIT_OF_0_3, hasCommit } from '../launcher/released-commits';
+import { unpackSdks } from '../launcher/released-sdks';
 import { type Effect, RunWorker } from '../launcher/run-workers';
 
 const SEED = Number(process.env['HANDLERS_SEED'] ?? 1);
