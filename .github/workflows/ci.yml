@@ -31,6 +31,9 @@ jobs:
       SET: ${{ (inputs.full || github.event_name == 'schedule') && 'full' || 'gate' }}
     steps:
       - uses: actions/checkout@v4
+        with:
+          # Tests build earlier releases from their commits, and are skipped without them.
+          fetch-depth: 0
       - uses: actions/setup-node@v4
         with:
           node-version-file: .nvmrc
