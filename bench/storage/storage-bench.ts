@@ -4,12 +4,12 @@ import { createInterface } from 'node:readline';
 import { killPrograms } from '../../tools/launcher/program';
 import { Scratch } from '../../tools/launcher/scratch';
 import { AGENTSTATE } from '../../tools/launcher/server-process';
+import { CannotMount, mountVolume } from '../../tools/launcher/volume';
 import { agentstateNodes } from '../cluster/agentstate-nodes';
 import { type ThreeNodes, urlsOf } from '../cluster/three-nodes';
 import { runCommand, takeSnapshot } from '../snapshots';
 import { BODY_BYTES, Memories } from './memories';
 import { Month } from './month';
-import { CannotMount, mountVolume } from './volume';
 
 export interface StorageSettings {
   readonly rows: readonly string[] | undefined;
