@@ -29,8 +29,11 @@ export async function filesWith(folder: string, wanted: Buffer): Promise<readonl
   return found;
 }
 
-/** See libs/snapshots/FORMAT.md. Also reads the complete blocks of an unfinished part. */
-function snapshotBlocks(file: Buffer): readonly Buffer[] {
+/**
+ * Returns the decompressed blocks of a snapshot, and none for other files. See libs/snapshots/FORMAT.md. Also reads the
+ * complete blocks of an unfinished part.
+ */
+export function snapshotBlocks(file: Buffer): readonly Buffer[] {
   const blocks: Buffer[] = [];
   if (file.toString('latin1', 0, 6) !== 'ASSNAP') return blocks;
   for (let at = 16; at + 20 <= file.length && file.readUInt32BE(at) === 1;) {
