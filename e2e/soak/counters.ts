@@ -1,7 +1,8 @@
 import { until } from '../../tools/launcher/until';
 import { CountingWriters } from '../launcher/counting-writers';
 import { Pace } from '../launcher/pace';
-import { type Load, PATIENCE_MS } from './workloads';
+import { PATIENCE_MS } from './ledger';
+import type { Load } from './workloads';
 
 export const COUNTERS = 'counters';
 

@@ -4,9 +4,10 @@ import { until } from '../../tools/launcher/until';
 import type { Cluster } from '../launcher/cluster';
 import type { ClusterNode } from '../launcher/cluster-node';
 import { flood } from './floods';
+import { PATIENCE_MS } from './ledger';
 import type { Settings } from './settings';
 import { sicken } from './sicknesses';
-import { type Load, PATIENCE_MS } from './workloads';
+import { type Load, pause } from './workloads';
 
 /** A flood takes this share of a period, and so does the longest downtime of a node: 10 s of 3 minutes. */
 const FAULT_SHARE = 1 / 18;
@@ -41,7 +42,7 @@ export class Faults {
 
   async run(load: Load): Promise<void> {
     const { cluster, settings } = this;
-    const { end, print } = load;
+    const { ledger, end, print } = load;
     const periodMs = settings.periodSeconds * 1_000;
     const faultMs = Math.round(periodMs * FAULT_SHARE);
     const patients = settings.sicknesses.flatMap((kind) =>
@@ -54,7 +55,7 @@ export class Faults {
       const random = load.random.fork(`period ${period}`);
       const at = async (share: number, act: () => Promise<void>): Promise<void> => {
         const leftMs = startMs + (period + share) * periodMs - performance.now();
-        await delay(Math.max(0, leftMs), undefined, { signal: end }).catch(() => undefined);
+        await pause(Math.max(0, leftMs), end);
         if (!end.aborted) await act();
       };
       const [victim, downMs] = [random.pick(cluster.others(this.survivor)), random.below(faultMs)];
@@ -74,9 +75,8 @@ export class Faults {
         if (kind === undefined) return;
         print(`flood ${target.name} with ${kind}`);
         const ttlSeconds = Math.ceil(settings.periodSeconds / 3);
-        print(
-          `the flood got ${JSON.stringify(await flood({ kind, url: target.url, ttlSeconds, durationMs: faultMs }))}`,
-        );
+        const options = { kind, url: target.url, ttlSeconds, durationMs: faultMs };
+        print(`the flood got ${JSON.stringify(await ledger.flooding(() => flood(options)))}`);
       });
       await Promise.all([kill, flooding]);
       await at(random.between(0.5, 0.7), async () => {

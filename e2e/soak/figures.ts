@@ -2,16 +2,21 @@ import { trendOf } from '../../tools/launcher/level-off';
 import { diskMib, openFiles, residentMib } from '../../tools/launcher/usage';
 import type { ClusterNode } from '../launcher/cluster-node';
 import type { Ledger } from './ledger';
+import { DOCUMENTS_MIB } from './tenants';
 
 export const MEMORY_LIMIT_MIB = 1_024;
 const METRICS_TIMEOUT_MS = 2_000;
 
-interface Series {
+/** A figure that is only printed. Those with the same label are printed together. */
+export interface Gauge {
   readonly label: string;
+  readonly read: () => Promise<number> | number;
+}
+
+interface Series extends Gauge {
   readonly of: string;
   /** Growth that is too small to count as a leak. Without it, the series is only printed. */
   readonly slack: number | undefined;
-  readonly read: () => Promise<number> | number;
   readonly samples: number[];
 }
 
@@ -24,7 +29,12 @@ async function heapMib({ url }: ClusterNode): Promise<number> {
 export class Figures {
   private readonly series: readonly Series[];
 
-  constructor(nodes: readonly ClusterNode[], survivor: ClusterNode, backups: string) {
+  constructor(
+    nodes: readonly ClusterNode[],
+    survivor: ClusterNode,
+    backups: string,
+    gauges: readonly Gauge[],
+  ) {
     const ofNodes = (
       label: string,
       read: (node: ClusterNode) => Promise<number> | number,
@@ -48,13 +58,15 @@ export class Figures {
       ),
       ...ofNodes('heap MiB', heapMib, ofSurvivor(16)),
       ...ofNodes('files', openFiles, ofSurvivor(16)),
-      // Idempotency records last for a day, so they grow throughout the run.
+      // Idempotency records last for a day, so they grow throughout the run. The documents have a constant size, which
+      // would only raise the allowed growth.
       ...ofNodes(
-        'disk MiB',
-        (node) => diskMib(node.dataDir),
+        'disk MiB without documents',
+        async (node) => (await diskMib(node.dataDir)) - DOCUMENTS_MIB,
         () => 64,
       ),
       { label: 'backup MiB', of: 'the cluster', slack: 64, read: () => diskMib(backups), samples: [] },
+      ...gauges.map((gauge) => ({ ...gauge, of: 'the cluster', slack: undefined, samples: [] })),
     ];
   }
 

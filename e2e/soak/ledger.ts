@@ -11,14 +11,24 @@ interface Entry {
   readonly check: Check;
 }
 
+/** Only ends a hang. */
+export const PATIENCE_MS = 300_000;
 const PAUSE_MS = 250;
 const PRINTED_FAULTS = 20;
+/** After a flood, the nodes have this long to free their disks. */
+const RECOVERY_MS = 30_000;
 
-/** Whether a slow or unavailable cluster explains the error. */
-export function isOutage(sdk: Sdk, error: unknown): boolean {
+/** The state of the cluster that explains an error: it is slow or unavailable, or it refuses writes with 507. */
+export type Cause = 'outage' | 'full disk';
+
+export function causeOf(sdk: Sdk, error: unknown): Cause | undefined {
+  if (error instanceof sdk.ApiError && error.code === 'storage_full') return 'full disk';
   const { ConnectionError, TimeoutError, UnavailableError, RateLimitedError, OutcomeUnknownError } = sdk;
   const outages = [ConnectionError, TimeoutError, UnavailableError, RateLimitedError, OutcomeUnknownError];
-  return [...outages, sdk.LeaseLostError, sdk.FenceStaleError].some((type) => error instanceof type);
+  const isOutage = [...outages, sdk.LeaseLostError, sdk.FenceStaleError].some(
+    (type) => error instanceof type,
+  );
+  return isOutage ? 'outage' : undefined;
 }
 
 /** Collects the faults of a run, and checks acknowledged writes one period later: after a kill and a flood. */
@@ -29,11 +39,14 @@ export class Ledger {
   faults = 0;
   /** Calls that failed because the cluster was busy or unavailable for longer than the SDK retries. */
   failedCalls = 0;
+  /** Writes that got 507 because a flood had filled a disk. */
+  refusedWrites = 0;
   /** Checks that came so late that the data was allowed to be gone. */
   lateChecks = 0;
   /** The current fault of one node. While it is set, no call may fail. */
   sickness: string | undefined;
   private readonly entries: Entry[] = [];
+  private mayBeFullUntilMs = 0;
 
   constructor(
     private readonly sdk: Sdk,
@@ -46,18 +59,47 @@ export class Ledger {
     if (++this.faults <= PRINTED_FAULTS) console.log(`FAULT: ${text}`);
   }
 
-  /** Records an error, and returns whether it is an outage. */
-  tolerate(kind: string, error: unknown): boolean {
-    const isTolerated = isOutage(this.sdk, error);
-    this.failedCall(`${kind}: ${error instanceof Error ? error.stack : String(error)}`, isTolerated);
-    return isTolerated;
+  /** Runs work that writes as fast as it can. Its log may fill the disks for a while. */
+  async flooding<Result>(work: () => Promise<Result>): Promise<Result> {
+    this.mayBeFullUntilMs = Infinity;
+    return work().finally(() => (this.mayBeFullUntilMs = performance.now() + RECOVERY_MS));
   }
 
-  /** Counts an outage, which a flood can cause. Any other error is a fault, and so is an outage during a sickness. */
-  failedCall(text: string, isOutage: boolean): void {
+  /** Records an error, and returns whether it is transient. */
+  tolerate(kind: string, error: unknown): boolean {
+    const cause = causeOf(this.sdk, error);
+    this.failedCall(`${kind}: ${error instanceof Error ? error.stack : String(error)}`, cause);
+    return cause !== undefined;
+  }
+
+  /** Counts an outage or a full disk, which a flood can cause. Any other error is a fault, and so is each during a sickness. */
+  failedCall(text: string, cause: Cause | undefined): void {
     if (this.sickness !== undefined) this.fault(`${this.sickness}: ${text}`);
-    else if (isOutage) this.failedCalls++;
-    else this.fault(text);
+    else if (cause === 'outage') this.failedCalls++;
+    else if (cause === undefined) this.fault(text);
+    else if (performance.now() < this.mayBeFullUntilMs) this.refusedWrites++;
+    else this.fault(`a disk is full without a flood: ${text}`);
+  }
+
+  /** Repeats a call after transient errors. A write must be idempotent, because a call that failed may have taken effect. */
+  async persist<Result>(kind: string, call: () => Promise<Result>): Promise<Result> {
+    const deadlineMs = performance.now() + PATIENCE_MS;
+    for (;;) {
+      try {
+        return await call();
+      } catch (error) {
+        if (causeOf(this.sdk, error) === undefined || performance.now() > deadlineMs) throw error;
+        this.tolerate(kind, error);
+        await delay(PAUSE_MS);
+      }
+    }
+  }
+
+  /** Counts a check, or reports its first problem. */
+  judge(kind: string, ...problems: readonly (string | undefined)[]): void {
+    const problem = problems.find(Boolean);
+    if (problem === undefined) this.count(kind);
+    else this.fault(`${kind}: ${problem}`);
   }
 
   add(entry: Entry): void {
@@ -85,8 +127,7 @@ export class Ledger {
     try {
       const difference = isLate() ? undefined : await check();
       if (isLate()) this.lateChecks++;
-      else if (difference === undefined) this.count(kind);
-      else this.fault(`${kind}: ${difference}`);
+      else this.judge(kind, difference);
       return true;
     } catch (error) {
       return !isLate() && !this.tolerate(kind, error);

@@ -18,22 +18,36 @@ export interface Graph {
   invoke(input: { messages: string[] }, config: ThreadConfig): Promise<State>;
   getStateHistory(config: ThreadConfig): AsyncIterable<{ readonly values: State }>;
 }
+export interface Saver {
+  eraseThread(threadId: string): Promise<ClientPackage.Erasure>;
+}
 interface GraphBuilder {
   addNode(name: string, node: (state: State) => object): this;
   addEdge(from: string, to: string): this;
-  compile(options: { checkpointer: unknown }): Graph;
+  compile(options: { checkpointer: Saver }): Graph;
 }
 
 export interface Packages {
   readonly sdk: Sdk;
   readonly adapter: {
-    AgentStateSaver: new (client: ClientPackage.Client, options: { ttlMinutes: number }) => unknown;
+    AgentStateSaver: new (
+      client: ClientPackage.Client,
+      options: { namespace?: string; ttlMinutes?: number },
+    ) => Saver;
   };
   readonly langgraph: {
     StateGraph: new (schema: unknown) => GraphBuilder;
     MessagesAnnotation: unknown;
     START: string;
   };
+}
+
+/** Returns a graph whose model responds with the number of messages so far. */
+export function chatGraph({ langgraph }: Packages, checkpointer: Saver): Graph {
+  return new langgraph.StateGraph(langgraph.MessagesAnnotation)
+    .addNode('model', ({ messages = [] }) => ({ messages: [{ role: 'ai', content: `${messages.length}` }] }))
+    .addEdge(langgraph.START, 'model')
+    .compile({ checkpointer });
 }
 
 /** Installs the SDK, the LangGraph adapter and LangGraph into an empty project, as a user does, and loads them. */

@@ -3,17 +3,8 @@ import { randomUUID } from 'node:crypto';
 import { writeSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import * as sdk from '#client';
-import { isOutage } from './ledger';
-
-const EFFECT_MS = 100;
-
-export interface Order {
-  /** The id of the run that was sent; a child adds a slash and its name. */
-  readonly label: string;
-  /** The names of its children. A child has no list. */
-  readonly children?: readonly string[];
-  readonly sleepSeconds?: number;
-}
+import { type Cause, causeOf } from './ledger';
+import { AGENTS, EFFECT_MS, type Order, resultId } from './orders';
 
 type Step =
   | { readonly type: 'started' | 'sleeping' | 'woken' }
@@ -25,16 +16,43 @@ type Step =
   | { readonly type: 'threw'; readonly name: string };
 
 /** `token` is the fencing token of the attempt. */
-export type Report = Step & { readonly label: string; readonly token: number; readonly atMs: number };
+export type Report = Step & {
+  readonly label: string;
+  readonly namespace: string;
+  /** The agent for which the handler was registered. */
+  readonly agent: string | undefined;
+  readonly token: number;
+  readonly atMs: number;
+};
 export type WorkerLine =
-  Report | { readonly type: 'error'; readonly text: string; readonly isOutage: boolean };
+  Report | { readonly type: 'error'; readonly text: string; readonly cause: Cause | undefined };
 
 /** Synchronous, so that a kill loses no line. */
 const print = (line: WorkerLine): void => void writeSync(1, `${JSON.stringify(line)}\n`);
 
-async function handle(run: sdk.RunContext<Order>): Promise<unknown> {
+const client = new sdk.Client({ token: null });
+const onError = (error: unknown): void =>
+  print({ type: 'error', text: String(error), cause: causeOf(sdk, error) });
+
+/** Writes an object of the application into the run's namespace. An outage must not use up the attempts of the run. */
+async function storeResult(run: sdk.RunContext<Order>, body: string): Promise<void> {
+  const { namespace, input, lease, signal } = run;
+  for (;;) {
+    try {
+      await client.put(namespace, { id: resultId(input.label), body }, { lease, signal });
+      return;
+    } catch (error) {
+      if (signal.aborted || causeOf(sdk, error) === undefined) throw error;
+      onError(error);
+      await delay(EFFECT_MS);
+    }
+  }
+}
+
+async function handle(run: sdk.RunContext<Order>, agent?: string): Promise<unknown> {
   const { label, children, sleepSeconds = 0 } = run.input;
-  const report = (step: Step): void => print({ ...step, label, token: run.lease.token, atMs: Date.now() });
+  const report = (step: Step): void =>
+    print({ ...step, label, namespace: run.namespace, agent, token: run.lease.token, atMs: Date.now() });
   const effect = async (name: string): Promise<string> => {
     try {
       const receipt = await run.once(name, (key) => {
@@ -59,12 +77,18 @@ async function handle(run: sdk.RunContext<Order>): Promise<unknown> {
   report({ type: 'sleeping' });
   await run.sleep('delivery', sleepSeconds);
   report({ type: 'woken' });
-  const results = await Promise.all(children.map((name) => run.call(name, { label: `${label}/${name}` })));
+  const isInPool = run.pattern !== undefined;
+  const call = (name: string): Promise<unknown> =>
+    run.call(name, { label: `${label}/${name}` }, { agent: isInPool ? AGENTS.child : undefined });
+  const results = await Promise.all(children.map(call));
+  if (isInPool) await storeResult(run, charge);
   await run.emit(results);
   return { quote, approval, charge, results };
 }
 
-void new sdk.Client({ token: null }).runs<Order>(process.argv[2]!).serve(handle, {
-  concurrency: 4,
-  onError: (error) => print({ type: 'error', text: String(error), isOutage: isOutage(sdk, error) }),
-});
+const served = process.argv[2]!;
+const handlerOf = (agent?: string) => (run: sdk.RunContext<Order>) => handle(run, agent);
+const handlers = served.endsWith('*')
+  ? Object.fromEntries([...AGENTS.parents, AGENTS.child].map((agent) => [agent, handlerOf(agent)]))
+  : handlerOf();
+void client.runs<Order>(served).serve(handlers, { concurrency: 4, onError });

@@ -1,9 +1,10 @@
 // Sends runs, and compares their results with the reports of the workers. The handler is in run-worker.ts.
 import { setTimeout as delay } from 'node:timers/promises';
-import type { RunEvent, Runs } from '#client';
+import type { Client, RunEvent } from '#client';
 import type { SeededStream } from '#testkit';
 import { until } from '../../tools/launcher/until';
-import type { Order, Report } from './run-worker';
+import type { Order } from './orders';
+import type { Report } from './run-worker';
 import { RUNS, type Workers } from './workers';
 import { difference, type Load } from './workloads';
 
@@ -13,47 +14,86 @@ const RETENTION_SECONDS = 60;
 /** Allows several lost leases of 15 s. */
 const RUN_DEADLINE_MS = 120_000;
 /** The cluster's clock advances by elapsed time, so it can differ a little from the wall clock. */
-const CLOCK_SLACK_MS = 20;
+export const CLOCK_SLACK_MS = 20;
+
+/** The place of one run. */
+export interface Address {
+  readonly namespace: string;
+  readonly id: string;
+  readonly agent?: string;
+  /** Further checks of the finished run. Returns the problems. */
+  readonly check?: (reports: readonly Report[]) => Promise<readonly (string | undefined)[]>;
+}
+
+/** The namespace or the tenants that get runs. */
+export interface Destination {
+  /** The name of its checks in the ledger. */
+  readonly kind: string;
+  /** Calls `send` with the address for a new run. */
+  withAddress(label: string, random: SeededStream, send: (address: Address) => Promise<void>): Promise<void>;
+  /** Returns the ids of the objects and streams of runs that have not expired yet. */
+  leftovers(): Promise<readonly string[]>;
+}
+
+export function singleNamespace(client: Client): Destination {
+  return {
+    kind: 'runs',
+    withAddress: (label, _, send) => send({ namespace: RUNS, id: label }),
+    leftovers: () => storedIds(client, RUNS),
+  };
+}
+
+/** Returns the ids of all streams of a namespace, and of its objects with a prefix. */
+export async function storedIds(client: Client, namespace: string, prefix?: string): Promise<string[]> {
+  const streams = await client.request('GET', `/v1/${encodeURIComponent(namespace)}/streams`);
+  const objects = await client.list(namespace, prefix === undefined ? {} : { prefix }).all();
+  return [...objects, ...(streams.json as { id: string }[])].map(({ id }) => id);
+}
 
 /** Sends runs until the end. Afterwards, all their objects and streams must expire. */
-export async function sendRuns(load: Load, workers: Workers): Promise<void> {
-  const { client, ledger, random, end } = load;
-  const runs = client.runs<Order>(RUNS, { retentionSeconds: RETENTION_SECONDS });
+export async function sendRuns(load: Load, workers: Workers, destination: Destination): Promise<void> {
+  const { ledger, end } = load;
+  const { kind } = destination;
   let sent = 0;
   const sender = async (): Promise<void> => {
     while (!end.aborted) {
-      const id = `order-${++sent}`;
-      await checkRun(load, runs, workers, id, random.fork(id)).catch((error: unknown) =>
-        ledger.fault(`runs: ${id} has not finished: ${String(error)}`),
-      );
+      const label = `order-${++sent}`;
+      const random = load.random.fork(`${kind} ${label}`);
+      await destination
+        .withAddress(label, random, async (address) =>
+          ledger.judge(kind, ...(await problemsOfRun(load, workers, { ...address, label }, random))),
+        )
+        .catch((error: unknown) => ledger.fault(`${kind}: ${label} has not finished: ${String(error)}`));
     }
   };
-  ledger.count('runs', 0);
+  ledger.count(kind, 0);
   await Promise.all([
-    workers.killUntil(end, random.fork('workers')),
+    workers.killUntil(end, load.random.fork(`workers of ${kind}`)),
     ...Array.from({ length: SENDERS }, sender),
   ]);
 
-  let left: string[] = [];
+  let left: readonly string[] = [];
   const isEmpty = async (): Promise<boolean> => {
     await delay(1_000);
-    const streams = await client.request('GET', `/v1/${RUNS}/streams`);
-    left = [...(await client.list(RUNS).all()), ...(streams.json as { id: string }[])].map(({ id }) => id);
+    left = await destination.leftovers();
     return left.length === 0;
   };
   await until('the runs to expire', isEmpty, 1_500 * RETENTION_SECONDS).catch((error: unknown) =>
-    ledger.fault(`runs: ${String(error)}; ${left.length} ids are left, such as ${left.slice(0, 5).join()}`),
+    ledger.fault(
+      `${kind}: ${String(error)}; ${left.length} ids are left, such as ${left.slice(0, 5).join()}`,
+    ),
   );
-  for (const id of workers.reports.keys()) ledger.fault(`runs: a handler of ${id} ran after its end`);
+  for (const label of workers.reports.keys())
+    ledger.fault(`${kind}: a handler of ${label} ran after its end`);
 }
 
-async function checkRun(
-  { packages: { sdk }, ledger }: Load,
-  runs: Runs<Order>,
+async function problemsOfRun(
+  { packages: { sdk }, client, ledger }: Load,
   workers: Workers,
-  id: string,
+  { namespace, id, agent, check, label }: Address & { readonly label: string },
   random: SeededStream,
-): Promise<void> {
+): Promise<readonly (string | undefined)[]> {
+  const runs = client.runs<Order>(namespace, { retentionSeconds: RETENTION_SECONDS });
   const children = ['a', 'b'].slice(random.below(3));
   const [delaySeconds, sleepSeconds] = [random.pick([0, 1, 5]), random.between(0.5, 5)];
   const signal = AbortSignal.timeout(RUN_DEADLINE_MS);
@@ -63,34 +103,34 @@ async function checkRun(
   while (events.at(-1)?.type !== 'end') {
     try {
       if (events.length === 0)
-        await runs.send(id, { label: id, children, sleepSeconds }, { id, delaySeconds });
+        await runs.send(id, { label, children, sleepSeconds }, { id, agent, delaySeconds });
       for await (const event of runs.events(id, { after: events.length, signal })) {
         if (event.type === 'waiting' && (await runs.get(id)).status === 'waiting')
           await runs.answer(id, 'approve', `approved ${String(event.data.data)}`);
         events.push(event);
       }
     } catch (error) {
-      if (signal.aborted || !ledger.tolerate('runs', error)) throw error;
+      if (signal.aborted || !ledger.tolerate(`runs of ${namespace}`, error)) throw error;
     }
   }
   // The last reports may still be in a pipe.
   await delay(1_000);
-  const reports = workers.reports.get(id) ?? [];
-  workers.reports.delete(id);
+  const reports = workers.reports.get(label) ?? [];
+  workers.reports.delete(label);
 
   const problems: (string | undefined)[] = [];
-  const receiptOf = (label: string, name: string): string | undefined => {
+  const receiptOf = (owner: string, name: string): string | undefined => {
     const own = reports.filter(
-      (report) => report.label === label && 'name' in report && report.name === name,
+      (report) => report.label === owner && 'name' in report && report.name === name,
     );
     const calls = own.filter((report) => report.type === 'called').sort((a, b) => a.token - b.token);
     const problem = effectProblem(calls, own);
-    if (problem) problems.push(`the effect ${name} of ${label} ${problem}: ${JSON.stringify(own)}`);
+    if (problem) problems.push(`the effect ${name} of ${owner} ${problem}: ${JSON.stringify(own)}`);
     else if (calls.length > 1) ledger.count('repeated effects', calls.length - 1);
     return calls.at(-1)?.receipt;
   };
-  const [quote, charge] = [receiptOf(id, 'quote'), receiptOf(id, 'charge')];
-  const results = children.map((name) => receiptOf(`${id}/${name}`, 'work'));
+  const [quote, charge] = [receiptOf(label, 'quote'), receiptOf(label, 'charge')];
+  const results = children.map((name) => receiptOf(`${label}/${name}`, 'work'));
   const output = { quote, approval: `approved ${quote}`, charge, results };
   const keys = new Set(reports.flatMap((report) => (report.type === 'called' ? report.key : [])));
   const firstMs = (type: Report['type']): number =>
@@ -98,21 +138,19 @@ async function checkRun(
   const early = (timer: string, waitedMs: number, seconds: number): string | undefined =>
     waitedMs >= seconds * 1_000 - CLOCK_SLACK_MS
       ? undefined
-      : `the ${timer} of ${id} took ${waitedMs} ms instead of ${seconds} s`;
+      : `the ${timer} of ${label} took ${waitedMs} ms instead of ${seconds} s`;
   problems.push(
-    difference(id, events.at(-1)?.data, { status: 'done', output, error: null }),
+    difference(label, events.at(-1)?.data, { status: 'done', output, error: null }),
     difference(
-      id,
+      label,
       sdk.validOutput(events).map(({ data }) => data),
       [quote, charge, results],
     ),
-    difference(id, { keys: keys.size }, { keys: 2 + children.length }),
+    difference(label, { keys: keys.size }, { keys: 2 + children.length }),
     early('delay', firstMs('started') - sentMs, delaySeconds),
     early('sleep', firstMs('woken') - firstMs('sleeping'), sleepSeconds),
   );
-  const problem = problems.find(Boolean);
-  if (problem === undefined) ledger.count('runs');
-  else ledger.fault(`runs: ${problem}`);
+  return [...problems, ...((await check?.(reports)) ?? [])];
 }
 
 /**

@@ -66,14 +66,19 @@ export async function sicken(cluster: Cluster, { kind, role, follower }: Patient
   ledger.sickness = name;
   const cure = await SICKNESSES[kind](cluster, sick, peer);
   await delay(SICK_MS / 3);
-  const runsBefore = ledger.checked.get('runs') ?? 0;
+  const before = new Map(ledger.checked);
   await Promise.all([delay((2 * SICK_MS) / 3), ...probing]);
-  const runs = (ledger.checked.get('runs') ?? 0) - runsBefore;
+  const finished = ['runs', 'pool runs'].map((runs) => ({
+    runs,
+    count: (ledger.checked.get(runs) ?? 0) - (before.get(runs) ?? 0),
+  }));
   ledger.sickness = undefined;
   await cure();
   const waits = Object.entries(longestMs).map(([call, ms]) => `${call} ${(ms / 1_000).toFixed(1)} s`);
-  print(`${name} is over; longest waits: ${waits.join(', ')}; ${runs} runs finished after its first 10 s`);
-  if (runs === 0 && !load.end.aborted) ledger.fault(`${name}: runs made no progress`);
+  const counts = finished.map(({ runs, count }) => `${count} ${runs}`).join(' and ');
+  print(`${name} is over; longest waits: ${waits.join(', ')}; ${counts} finished after its first 10 s`);
+  for (const { runs, count } of finished)
+    if (count === 0 && !load.end.aborted) ledger.fault(`${name}: ${runs} made no progress`);
 }
 
 /** Repeats a put, a get and the wait for the put's event. Throws if one of them fails or exceeds the limit. */

@@ -11,13 +11,15 @@ const MEAN_KILL_PAUSE_MS = 15_000;
 
 /** Starts the worker processes of runs, collects their reports, and kills one of them now and then. */
 export class Workers {
-  /** By the id of the run that was sent, including the reports of its children. */
+  /** By the label of the run that was sent, including the reports of its children. */
   readonly reports = new Map<string, Report[]>();
   private readonly running = new Set<Program>();
   private readonly steps = new EventEmitter();
 
   constructor(
     private readonly endpoints: string,
+    /** A namespace or a pattern. */
+    private readonly served: string,
     private readonly ledger: Ledger,
   ) {
     while (this.running.size < WORKERS) this.start();
@@ -34,7 +36,7 @@ export class Workers {
         this.running.delete(worker);
         await worker.kill();
         this.start();
-        this.ledger.count('worker kills');
+        this.ledger.count(`worker kills in ${this.served}`);
       }
     } catch (error) {
       if (!end.aborted) throw error;
@@ -48,7 +50,7 @@ export class Workers {
   }
 
   private start(): void {
-    const worker: Program = new Program(process.execPath, [require.resolve('./run-worker'), RUNS], {
+    const worker: Program = new Program(process.execPath, [require.resolve('./run-worker'), this.served], {
       environment: { AGENTSTATE_ENDPOINT: this.endpoints },
       onLine: (line) => line.startsWith('{') && this.take(JSON.parse(line) as WorkerLine, worker),
     });
@@ -59,7 +61,8 @@ export class Workers {
   }
 
   private take(line: WorkerLine, worker: Program): void {
-    if (line.type === 'error') return this.ledger.failedCall(`worker: ${line.text}`, line.isOutage);
+    if (line.type === 'error')
+      return this.ledger.failedCall(`worker of ${this.served}: ${line.text}`, line.cause);
     const id = line.label.split('/')[0]!;
     this.reports.set(id, [...(this.reports.get(id) ?? []), line]);
     this.steps.emit(line.type, worker);

@@ -4,11 +4,9 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Client } from '#client';
 import type { SeededStream } from '#testkit';
 import { until } from '../../tools/launcher/until';
-import type { Check, Ledger } from './ledger';
-import type { Graph, Packages } from './packages';
+import { type Check, type Ledger, PATIENCE_MS } from './ledger';
+import { chatGraph, type Graph, type Packages } from './packages';
 
-/** Only ends a hang. */
-export const PATIENCE_MS = 300_000;
 const PAUSE_MS = 1_500;
 const WORDS = 'order parcel refund invoice carrier kettle address delay receipt warranty'.split(' ');
 const DIMENSIONS = 64;
@@ -34,20 +32,19 @@ export const difference = (id: string, found: unknown, wanted: unknown): string 
     ? undefined
     : `${id} has ${JSON.stringify(found)}, not ${JSON.stringify(wanted)}`;
 
-async function collected<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+/** Waits, but not beyond the end of the load. */
+export const pause = (ms: number, end: AbortSignal): Promise<void> =>
+  delay(ms, undefined, { signal: end }).catch(() => undefined);
+
+export async function collected<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   const all: Item[] = [];
   for await (const item of items) all.push(item);
   return all;
 }
 
-function threads({ packages: { adapter, langgraph }, client, ledger }: Load): Round {
+function threads({ packages, client, ledger }: Load): Round {
   const compile = (): Graph =>
-    new langgraph.StateGraph(langgraph.MessagesAnnotation)
-      .addNode('model', ({ messages = [] }) => ({
-        messages: [{ role: 'ai', content: `${messages.length}` }],
-      }))
-      .addEdge(langgraph.START, 'model')
-      .compile({ checkpointer: new adapter.AgentStateSaver(client, { ttlMinutes: ledger.ttlSeconds / 60 }) });
+    chatGraph(packages, new packages.adapter.AgentStateSaver(client, { ttlMinutes: ledger.ttlSeconds / 60 }));
   const graph = compile();
   return async (id, random) => {
     const config = { configurable: { thread_id: id } };
