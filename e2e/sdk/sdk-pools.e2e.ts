@@ -362,3 +362,57 @@ test.each([
   expect(warned()).toContainEqual(expect.stringMatching(/the worker for ".*[a*]" can't .*too_many_watchers/));
   expect(warned().length).toBeLessThan(refusals);
 });
+
+describe.each(['*', 'a'])('if a node is not ready, the worker for %s', (scope) => {
+  const NOT_READY = { status: 503, code: 'not_ready', detail: 'This node is not up to date.' };
+  const refusal = () => Promise.resolve(Response.json(NOT_READY, { status: 503 }));
+  const isOfWorker = (path: string) => /\/(claim|news|watch)$/.test(path);
+
+  it('passes no error to onError if the retry succeeds', async () => {
+    const refused = new Set<string>();
+    const own = intercepted((path, _, pass) => {
+      if (!isOfWorker(path) || refused.has(path)) return pass();
+      refused.add(path);
+      return refusal();
+    });
+    const onError = jest.fn();
+    const handler: RunHandler = () => Promise.resolve(1);
+    await whileServing(own.runs(prefix + scope), handler, { onError }, async () =>
+      reaches(await send('a'), 'done'),
+    );
+    expect(refused).toContainEqual(expect.stringMatching(/claim$/));
+    expect(onError).not.toHaveBeenCalled();
+  });
+
+  it('passes the error to onError if all retries fail', async () => {
+    const own = new Client(url, { token: null, retry: { maxRetries: 2, baseDelayMs: 1 }, fetch: refusal });
+    const onError = jest.fn();
+    await whileServing(own.runs(prefix + scope), asks, { onError }, () =>
+      until('an error', () => onError.mock.calls.length > 0),
+    );
+    expect(onError).toHaveBeenCalledWith(
+      expect.objectContaining({ code: 'not_ready' }),
+      undefined,
+      prefix + scope,
+    );
+  });
+});
+
+test('passes the warning about a group without a leader to onError only if it outlasts an election', async () => {
+  let claims = 0;
+  const own = intercepted(async (path, _, pass) => {
+    if (!path.endsWith('/claim')) return pass();
+    claims += 1;
+    await setTimeout(10);
+    return new Response(null, { status: 204, headers: { 'run-warning': 'No leader is known.' } });
+  });
+  const onError = jest.fn();
+  await whileServing(own.runs(`${prefix}*`), asks, { onError }, async () => {
+    await until('several claims', () => claims >= 3);
+    expect(onError).not.toHaveBeenCalled();
+    const now = performance.now.bind(performance);
+    const later = jest.spyOn(performance, 'now').mockImplementation(() => now() + 30_000);
+    await until('the error', () => onError.mock.calls.length > 0).finally(() => later.mockRestore());
+  });
+  expect(String(onError.mock.calls[0])).toContain('No leader is known.');
+});

@@ -79,7 +79,7 @@ export class NamespaceWatches implements ChangeSource {
       signal: drained,
       onRetry: (error) => errors.retried(activity, error),
       // A lost connection is no problem if the next one opens.
-      onDisconnect: (error) => error instanceof ApiError && errors.retried(activity, error),
+      onDisconnect: (error) => error instanceof ApiError && errors.hindered(activity, error),
     };
   }
 

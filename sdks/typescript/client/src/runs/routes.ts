@@ -1,5 +1,5 @@
 // The requests of runs; see docs/reference/runs.md.
-import { apiError, type Problem, UnknownRouteError } from '../errors.js';
+import { type ApiError, apiError, type Problem, UnknownRouteError } from '../errors.js';
 import { randomId } from '../ids.js';
 import { leaseTimeMs } from '../lease/clock.js';
 import type { Lease, LeaseRecord } from '../lease/lease.js';
@@ -340,7 +340,10 @@ export class RunRoutes {
       timeoutSeconds,
       mayWait,
     }: RunClaim,
-    options: Pick<Sending, 'signal' | 'onRetry'>,
+    {
+      onResponse,
+      ...options
+    }: Pick<Sending, 'signal' | 'onRetry'> & { readonly onResponse: (warning: ApiError | undefined) => void },
   ): Promise<readonly ClaimedRun[]> {
     const retries = { max_attempts: maxAttempts, retry_delay_ms: retryDelayMs && Math.ceil(retryDelayMs) };
     const body = wellFormedJson({
@@ -363,7 +366,7 @@ export class RunRoutes {
       ...options,
     });
     const warning = answer.headers.get('run-warning');
-    if (warning !== null) options.onRetry?.(apiError({ status: 503, code: 'not_ready', detail: warning }));
+    onResponse(warning === null ? undefined : apiError({ status: 503, code: 'not_ready', detail: warning }));
     const claimed =
       answer.json === undefined
         ? []

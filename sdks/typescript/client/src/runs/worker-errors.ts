@@ -8,6 +8,9 @@ import type { ServeOptions } from './turn.js';
 /** The time between two warnings with the same activity and error code. */
 const WARNING_INTERVAL_MS = 30_000;
 
+/** Groups that are unavailable for this long have more than an election. */
+const LASTING_OUTAGE_MS = 30_000;
+
 const PROBLEMS = {
   claim: "can't claim runs",
   stops: "can't watch for stops, so it may not start or stop runs",
@@ -26,6 +29,8 @@ const isLasting = (error: unknown): boolean =>
 /** The errors of a worker that belong to no run. */
 export class WorkerErrors {
   private readonly warnedMs = new Map<string, number>();
+  /** The time since which every claim has had a warning. */
+  private incompleteSinceMs: number | undefined;
 
   /** `scope` is the worker's namespace or pattern. */
   constructor(
@@ -56,10 +61,27 @@ export class WorkerErrors {
     else if (this.isDue(activity, error)) warn(activity, error, namespace);
   }
 
-  /** An attempt has failed, and the client repeats it. */
+  /** An attempt has failed, and the client repeats it. After `not_ready`, another node usually serves the next one. */
   retried(activity: Activity, error: unknown): void {
+    const isRateLimited = error instanceof ApiError && error.status === 429;
+    if (!this.onError || isRateLimited) this.hindered(activity, error);
+  }
+
+  /** The activity continues in spite of a problem that no retry of its request has solved. */
+  hindered(activity: Activity, error: unknown): void {
     if (!this.onError) this.failed(activity, error);
     else if (isLasting(error) && this.isDue(activity, error)) this.failed(activity, error);
+  }
+
+  /** A claim has succeeded. It has a warning if some groups of the pool are unavailable. */
+  claimed(warning: ApiError | undefined): void {
+    if (warning === undefined) {
+      this.incompleteSinceMs = undefined;
+      return;
+    }
+    const nowMs = performance.now();
+    this.incompleteSinceMs ??= nowMs;
+    if (!this.onError || nowMs - this.incompleteSinceMs >= LASTING_OUTAGE_MS) this.hindered('claim', warning);
   }
 
   private isDue(activity: Activity, error: unknown): boolean {

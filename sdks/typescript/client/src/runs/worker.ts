@@ -1,5 +1,5 @@
 // A worker of runs: one waiting claim for its free slots, in one namespace or in all namespaces of a pattern.
-import { ConfigurationError } from '../errors.js';
+import { type ApiError, ConfigurationError } from '../errors.js';
 import { randomId } from '../ids.js';
 import { environment } from '../options.js';
 import { withClaimGrace } from '../work.js';
@@ -140,12 +140,13 @@ export class Worker {
     const agents = [...this.handlers.keys()];
     const claim = { limit, ttlSeconds, owner, listener, maxAttempts, retryDelayMs, agents, timeoutSeconds };
     const onRetry = (error: unknown): void => this.errors.retried('claim', error);
+    const onResponse = (warning: ApiError | undefined): void => this.errors.claimed(warning);
     let turns: readonly Turn[] = [];
     const mayWait = slots.beginClaim();
     changes.beginClaim();
     try {
       const claimed = await withClaimGrace(this.ending.signal, (signal) =>
-        this.routes.claim({ ...claim, mayWait }, { signal, onRetry }),
+        this.routes.claim({ ...claim, mayWait }, { signal, onRetry, onResponse }),
       );
       turns = claimed.map((run) => this.start(run));
     } finally {
