@@ -1,10 +1,15 @@
 import { createHash, randomUUID } from 'node:crypto';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { BatchOperation, StoredObject } from '#client';
 import type { SeededStream } from '#testkit';
 import { filler, type Markers, newMarker } from './markers';
 import { difference, type Load } from './workloads';
 
 export const INDEXED_PATH = '$.color';
+const INDEX = `field ${INDEXED_PATH}`;
+/** Outlasts a sickness. */
+const INDEX_DEADLINE_MS = 90_000;
+const INDEX_POLL_MS = 500;
 /** Each tenant always has this many documents. They fill the disks. */
 export const DOCUMENTS = 32;
 export const DOCUMENT_BYTES = 30_000;
@@ -73,12 +78,9 @@ export class Tenant {
     const { client, ledger } = this.load;
     const color = COLORS[this.journal.commitSeq % COLORS.length]!;
     const query = { where: { [INDEXED_PATH]: { eq: color } } };
-    const [listed, queried, plan] = await ledger.persist('tenants', () =>
-      Promise.all([
-        client.list<Body>(this.name).all(),
-        client.query<Body>(this.name, query).all(),
-        client.request('POST', '/admin/explain-query', { body: { ns: this.name, ...query } }),
-      ]),
+    const accessPath = await this.accessPath(query);
+    const [listed, queried] = await ledger.persist('tenants', () =>
+      Promise.all([client.list<Body>(this.name).all(), client.query<Body>(this.name, query).all()]),
     );
     const ofColor = [...this.journal.objects].filter(([, summary]) => summary.startsWith(color));
     return (
@@ -88,12 +90,21 @@ export class Tenant {
         this.journal.objects,
       ) ??
       mismatch(`the index of ${this.name}`, queried, new Map(ofColor)) ??
-      difference(
-        `the query plan of ${this.name}`,
-        (plan.json as { index: string }).index,
-        `field ${INDEXED_PATH}`,
-      )
+      difference(`the query plan of ${this.name}`, accessPath, INDEX)
     );
+  }
+
+  /** The index of a new tenant is built in the background, so this waits for it, up to a deadline. */
+  private async accessPath(query: object): Promise<string> {
+    const { client, ledger } = this.load;
+    const body = { ns: this.name, ...query };
+    for (const deadline = AbortSignal.timeout(INDEX_DEADLINE_MS); ; await delay(INDEX_POLL_MS)) {
+      const plan = await ledger.persist('tenants', () =>
+        client.request('POST', '/admin/explain-query', { body }),
+      );
+      const { index } = plan.json as { index: string };
+      if (index === INDEX || deadline.aborted) return index;
+    }
   }
 
   private note(id: string, random: SeededStream): readonly [string, Body] {
