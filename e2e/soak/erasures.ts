@@ -142,8 +142,9 @@ export async function eraseUsers(load: Load, receipts: Receipts, search: MarkerS
         );
       await Promise.all(erased.map(check));
     };
-    while (await receipts.nextWave())
-      await wave().catch((error: unknown) => ledger.fault(`erasures: ${namespace}: ${String(error)}`));
+    await receipts.inEachWave(() =>
+      wave().catch((error: unknown) => ledger.fault(`erasures: ${namespace}: ${String(error)}`)),
+    );
   };
   ledger.count('erasures', 0);
   await Promise.all(USER_TENANTS.map(eraseIn));

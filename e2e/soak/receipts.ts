@@ -2,10 +2,11 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Erasure } from '#client';
 import type { ClusterNode } from '../launcher/cluster-node';
 import type { Gauge } from './figures';
-import { PATIENCE_MS } from './ledger';
 import { difference, type Load, pause } from './workloads';
 
-const WAVE_MS = 30_000;
+const REST_MS = 30_000;
+/** Only ends a hang. An erasure can miss a round, and each round waits for killed and sick nodes. */
+const DEADLINE_MS = 600_000;
 const POLL_MS = 1_000;
 
 /**
@@ -15,17 +16,18 @@ const POLL_MS = 1_000;
 export class Receipts {
   readonly gauge: Gauge = { label: 'longest wait for a receipt s', read: () => this.longestMs / 1_000 };
   private longestMs = 0;
-  private readonly startMs = performance.now();
+  private readonly work: (() => Promise<void>)[] = [];
+  private waves: Promise<void> | undefined;
 
   constructor(
     private readonly load: Load,
     private readonly nodes: readonly ClusterNode[],
   ) {}
 
-  /** Waits for the next wave. Returns false if the load ends first. */
-  async nextWave(): Promise<boolean> {
-    await pause(WAVE_MS - ((performance.now() - this.startMs) % WAVE_MS), this.load.end);
-    return !this.load.end.aborted;
+  /** Repeats the work in every wave, and resolves at the end of the load. */
+  inEachWave(work: () => Promise<void>): Promise<void> {
+    this.work.push(work);
+    return (this.waves ??= this.runWaves());
   }
 
   /** Polls an erasure until it is done. Throws unless its receipt arrives, and names every node. */
@@ -36,9 +38,18 @@ export class Receipts {
       const waitedMs = performance.now() - startMs;
       this.longestMs = Math.max(this.longestMs, waitedMs);
       if (erasure.state === 'done') return this.checkNodes(erasure);
-      if (waitedMs > PATIENCE_MS)
-        throw new Error(`no receipt within ${PATIENCE_MS} ms: ${JSON.stringify(erasure)}`);
+      if (waitedMs > DEADLINE_MS)
+        throw new Error(`no receipt within ${DEADLINE_MS} ms: ${JSON.stringify(erasure)}`);
       await delay(POLL_MS);
+    }
+  }
+
+  private async runWaves(): Promise<void> {
+    const { end } = this.load;
+    for (;;) {
+      await pause(REST_MS, end);
+      if (end.aborted) return;
+      await Promise.all(this.work.map((work) => work()));
     }
   }
 

@@ -99,7 +99,7 @@ async function replaceTenants(load: Load, parts: Parts): Promise<void> {
   const { tenants, receipts } = parts;
   const random = load.random.fork('removals');
   ledger.count('removals', 0);
-  while (await receipts.nextWave()) {
+  await receipts.inEachWave(async () => {
     const retired = tenants.retire(REMOVALS_PER_WAVE);
     try {
       for (const tenant of retired) ledger.judge('tenants', await tenant.problem());
@@ -108,7 +108,7 @@ async function replaceTenants(load: Load, parts: Parts): Promise<void> {
     } catch (error) {
       ledger.fault(`removals: ${String(error)}`);
     }
-  }
+  });
 }
 
 async function remove(
