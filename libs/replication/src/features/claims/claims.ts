@@ -65,8 +65,10 @@ export class Claims {
         ? runDesk.take({ ...request, waitMs }, runs, limits)
         : this.deskOf(replica).take({ ...request, waitMs }, limits));
       try {
-        // A repeated request returns the objects of its first execution, even if none is free now.
-        if (taken.objects.length === 0 && !isRepeated()) return nothingFrom(replica);
+        // A repeated request returns the objects of its first execution, even if none is free now. A client that has gone
+        // needs no such result.
+        if (taken.objects.length === 0 && (limits.signal.aborted || !isRepeated()))
+          return nothingFrom(replica);
 
         const candidates = taken.objects.map(({ id, commitSeq }) => ({ id, commitSeq }));
         const maxRunning = runDesk && this.maxRunningOf(ns);
