@@ -62,6 +62,14 @@ test('a cluster is restored from the only folder that is left', async () => {
       410,
       expect.objectContaining({ code: 'compacted' }),
     ]);
+
+    // The lost group of the EU blocks neither snapshots nor a new pin to its region, and its namespace doesn't look empty.
+    await cluster.ready();
+    const snapshot = await fetch(`${survivor.url}/admin/snapshot`, { method: 'POST' });
+    expect([snapshot.status, await snapshot.json()]).toMatchObject([200, {}]);
+    await place(one, 'agent://eu-2', { regions: [EU] });
+    await put(new Client(one.url, 'agent://eu-2'), 'new');
+    expect((await new Client(one.url, ELSEWHERE).get('elsewhere')).status).toBe(503);
   });
 }, 240_000);
 

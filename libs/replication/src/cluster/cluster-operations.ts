@@ -24,7 +24,7 @@ export interface GroupView {
   readonly replicas: readonly (ReplicaStatus & { readonly member: MemberId })[];
   /** The planned members; `undefined` for the meta group, and until the documents have been read. */
   readonly wanted: Pick<GroupDocument, 'replicas' | 'voters' | 'learners' | 'forming'> | undefined;
-  /** Whether the group was given up with a lost node. */
+  /** Whether the group was given up with a lost node, or in a restore. */
   readonly isGivenUp: boolean;
   /** Number of configured namespaces that the group serves. */
   readonly namespaces: number;

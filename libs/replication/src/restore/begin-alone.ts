@@ -11,7 +11,7 @@ import {
 import { ApplyBatch, type Digest, markRestored, readApplied, type StateReader } from '#state-machine';
 import { Directory } from '../cluster/directory';
 import { groupBody, type GroupDocument, META_NAMESPACES, nodeBody } from '../cluster/documents';
-import { wasRetired } from '../cluster/groups-in-use';
+import { ENDED, wasRetired } from '../cluster/groups-in-use';
 import type { FoundingMember } from '../cluster/identity';
 import { beginState } from '../group/bootstrap';
 import { DEFAULT_GROUP } from '../group/default-group';
@@ -27,7 +27,10 @@ export interface RestoredSelf extends Omit<FoundingMember, 'member'> {
 
 /**
  * Turns the restored meta group into that of a cluster with one node: removes all other nodes for good, and makes this
- * one the holder of every group. Returns this node's member id from now on. Ids of earlier nodes are not used again.
+ * one the holder of every group that its region may hold. The other groups can never get a replica again, so they are given
+ * up: snapshots and backups don't wait for them, and a later pin to their regions gets a new group.
+ *
+ * Returns this node's member id from now on. Ids of earlier nodes are not used again.
  */
 export function takeOverMeta(
   store: StateStore,
@@ -50,9 +53,8 @@ export function takeOverMeta(
     ),
   ];
   const groups = remainingGroups(directory).map((group): readonly [string, string] => {
-    const alone = { ...group, voters: [member], learners: [] };
-    const begun = isAllowed(group, self.region) ? { forming: false, founders: [member] } : {};
-    return [String(group.group), groupBody({ ...alone, ...begun })];
+    const alone = { forming: false, founders: [member], voters: [member], learners: [] };
+    return [String(group.group), groupBody({ ...group, ...(isAllowed(group, self.region) ? alone : ENDED) })];
   });
   if (groups.length > 0) commands.push(write(META_NAMESPACES.groups, groups));
   const { appliedIndex, appliedTerm } = readApplied(store);

@@ -392,6 +392,6 @@ function refuseReserved(ns: string): void {
 function givenUp(group: GroupId): StateError {
   return new StateError(
     'conflict',
-    `Group ${group} was given up with a lost node, so its namespaces can't move or change. See docs/operations/disaster-recovery.md.`,
+    `Group ${group} was given up with a lost node or in a restore, so its namespaces can't move or change. See docs/operations/disaster-recovery.md.`,
   );
 }
