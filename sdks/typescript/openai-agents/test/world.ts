@@ -77,12 +77,15 @@ export class World {
     this.steps.push(JSON.parse(JSON.stringify(description)) as unknown[]);
   }
 
-  /** Resolves when a parallel tool has finished, and its result had two commits to be stored. */
+  /** Resolves when a parallel tool has finished, and the run has stored its result. */
   async after(tool: string): Promise<void> {
     const run = currentRun();
     await until(() => this.steps.some(([name]) => name === tool) || run?.signal.aborted === true);
-    for (const id of ['first', 'second'])
-      await client.namespace(this.namespace).put({ id, type: 'mark', body: {} });
+    while (run && !run.signal.aborted && !this.killed.includes(run)) {
+      const results = await client.namespace(this.namespace).query({ prefix: 'runs/result/' }).all();
+      if (JSON.stringify(results).includes(`${tool} done`)) return;
+      await setTimeout(5);
+    }
   }
 
   /** Without `answers`, it stops each run that waits. */
