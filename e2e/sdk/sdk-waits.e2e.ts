@@ -86,6 +86,11 @@ describe.each([DAY, 0])('with a suspension after %i s', (suspendAfterSeconds) =>
     expect(run.error).toContain('pass a function');
   });
 
+  it('asks for an array if the calls of a race are separate arguments', async () => {
+    const run = await finished(({ race, ask }) => race(ask('ok') as never));
+    expect(run.error).toContain('race needs one array');
+  });
+
   it('counts the failures after a race that has closed a sleep', async () => {
     const run = await finished(async ({ race, sleep, once }) => {
       await race([once('work', () => 1), sleep('deadline', DAY)]);

@@ -39,7 +39,8 @@ export class Races {
   async race(competitors: readonly Competitor[]): Promise<unknown> {
     const isKnown = (competitor: Competitor): boolean =>
       typeof competitor === 'function' || this.origins.has(competitor);
-    if (!Array.isArray(competitors))
+    const given: unknown = competitors;
+    if (!Array.isArray(given))
       throw this.driver.fail(new RunFailed('race needs one array, such as run.race([first, second])'));
     if (competitors.length === 0 || !competitors.every(isKnown))
       throw this.driver.fail(
