@@ -22,7 +22,7 @@ import { effectiveSettings } from '../../cluster/effective-settings';
 import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times';
 import { cannotBegin, isGivenUp, isServing, wasEnded } from '../../cluster/groups-in-use';
 import type { MetaWriter } from '../../cluster/meta-writer';
-import { groupsOfPlacement, isPlacedBy, placementOf } from '../../cluster/namespace-placement';
+import { groupsOfPlacement, isPlacedBy, placementOf, setsPlacement } from '../../cluster/namespace-placement';
 import type { Routing } from '../../cluster/routing';
 import { noLeader, upgradePending } from '../../errors';
 import { DEFAULT_GROUP, hashOf } from '../../group/default-group';
@@ -237,7 +237,9 @@ export class NamespaceAdmin implements NamespaceOperations {
     const { patterns } = directory;
     const effective = effectiveSettings(settings, patterns.settingsAbove(prefix));
     const lost = patterns.homesOf(prefix)?.find((group) => isGivenUp(group, directory));
-    if (lost !== undefined && !isPlacedBy(effective, lost, directory)) throw givenUp(lost);
+    // A first placement of its own changes the pattern's homes, which would wait for the lost group indefinitely.
+    const getsHomes = setsPlacement(settings) && patterns.get(prefix)?.homes === undefined;
+    if (lost !== undefined && (getsHomes || !isPlacedBy(effective, lost, directory))) throw givenUp(lost);
     const known = patterns.get(prefix) ?? { prefix, generation: 0 };
     const pattern = withoutAllowedGroups({ ...known, settings, dropped, isPending: true }, directory);
     return writer.placePattern(pattern, directory);
