@@ -36,6 +36,7 @@ test('a cluster is restored from the only folder that is left', async () => {
     await cluster.ready();
     await place(one, HERE, { regions: [US] });
     await place(one, ELSEWHERE, { regions: [EU] });
+    await place(one, 't/eu/*', { regions: [EU] });
     await put(new Client(one.url, ELSEWHERE), 'elsewhere');
     await put(new Client(survivor.url, HERE), 'here');
     const ids = Array.from({ length: OBJECTS }, (_, at) => `object-${String(at).padStart(2, '0')}`);
@@ -49,7 +50,7 @@ test('a cluster is restored from the only folder that is left', async () => {
     expect(ran).toMatchObject({ code: 0, err: '' });
     expect(ran.out).toContain('writes that other nodes acknowledged without this node are not included');
     expect(ran.out).toMatch(
-      /^group \d+ had no replica on this node; these namespaces are unavailable, .*: agent:\/\/eu$/m,
+      /^group \d+ had no replica on this node; these namespaces are unavailable, .*: agent:\/\/eu, t\/eu\/\*$/m,
     );
 
     await Promise.all(cluster.nodes.map((node) => node.start()));
@@ -70,6 +71,12 @@ test('a cluster is restored from the only folder that is left', async () => {
     await place(one, 'agent://eu-2', { regions: [EU] });
     await put(new Client(one.url, 'agent://eu-2'), 'new');
     expect((await new Client(one.url, ELSEWHERE).get('elsewhere')).status).toBe(503);
+    const inner = await fetch(`${one.url}/admin/namespaces/${encodeURIComponent('t/eu/new/*')}`, {
+      method: 'PUT',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ regions: [EU] }),
+    });
+    expect([inner.status, await inner.text()]).toEqual([409, expect.stringContaining('was given up')]);
   });
 }, 240_000);
 

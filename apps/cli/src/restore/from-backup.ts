@@ -101,7 +101,7 @@ async function pointAt(
     lastMs === -Infinity
       ? `${from} contains no complete backup that begins before ${timeText(atMs)}. Check the location and the time.`
       : nextMs === Infinity
-        ? `the backup ends at ${timeText(lastMs)}. Choose an earlier time, or omit --at to restore its end.`
+        ? `the backup ends at ${timeText(lastMs)}. Choose that time or an earlier one.`
         : `the backup lacks the moments between ${timeText(lastMs)} and ${timeText(nextMs)}. Choose one of these times.`;
   const others = incomplete
     ? ` With --allow-incomplete, it restores the other groups to that time, but ${describeGaps(incomplete.gaps)}.`

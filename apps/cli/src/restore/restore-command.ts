@@ -289,9 +289,10 @@ function explainRemoval({ ns, hasBegun }: RepeatedRemoval): string {
     : `the removal of ${ns} can't continue; repeat it after the start: agentstate namespaces remove ${ns}`;
 }
 
-function explainLost({ group, namespaces, isAllowed, isDefault }: LostGroup, isMissing: boolean): string {
+function explainLost(lost: LostGroup, isMissing: boolean): string {
+  const { group, namespaces, patterns, isAllowed, isDefault } = lost;
   const others = isDefault ? ['its namespaces without settings'] : [];
-  const what = [...namespaces, ...others].join(', ');
+  const what = [...namespaces, ...patterns, ...others].join(', ');
   const after = isAllowed
     ? 'these namespaces are now empty'
     : 'these namespaces are unavailable, because they are pinned to other regions';

@@ -78,8 +78,8 @@ test('a restored node starts the groups that it did not hold, empty and above ev
   const meta = metaState();
   const lost = lostGroups(meta, new Set([META_GROUP, DEFAULT_GROUP]), HERE);
   expect(lost).toEqual([
-    { group: 2, namespaces: ['agent://a', 'agent://b'], isDefault: false, isAllowed: true },
-    { group: 3, namespaces: ['agent://c'], isDefault: false, isAllowed: false },
+    { group: 2, namespaces: ['agent://a', 'agent://b'], patterns: [], isDefault: false, isAllowed: true },
+    { group: 3, namespaces: ['agent://c'], patterns: [], isDefault: false, isAllowed: false },
   ]);
   const store = new MemoryStateStore();
   beginLost(store, lost[0]!, { meta, ...ON });

@@ -72,6 +72,8 @@ export function takeOverMeta(
 export interface LostGroup {
   readonly group: GroupId;
   readonly namespaces: readonly string[];
+  /** The patterns, such as `t/eu/*`, of which it contained some or all namespaces. */
+  readonly patterns: readonly string[];
   /** Whether it also contained namespaces without settings. */
   readonly isDefault: boolean;
   /** Whether a node of the region may hold it. If not, its namespaces stay unavailable. */
@@ -94,8 +96,10 @@ export function lostGroups(
     namespaces: [...directory.namespaces.values()]
       .filter(({ group }) => group === document.group)
       .map(({ ns }) => ns),
-    isDefault:
-      (document.isHome ?? document.group === DEFAULT_GROUP) || directory.patterns.uses(document.group),
+    patterns: [...directory.patterns.values()]
+      .filter(({ homes = [], change }) => [...homes, ...(change?.to ?? [])].includes(document.group))
+      .map(({ prefix }) => `${prefix}*`),
+    isDefault: document.isHome ?? document.group === DEFAULT_GROUP,
     isAllowed: isAllowed(document, region),
     isEmpty: document.isEmpty,
   }));
