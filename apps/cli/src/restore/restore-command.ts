@@ -289,15 +289,21 @@ function explainRemoval({ ns, hasBegun }: RepeatedRemoval): string {
     : `the removal of ${ns} can't continue; repeat it after the start: agentstate namespaces remove ${ns}`;
 }
 
+const EARLIER_MOMENT =
+  '  to get its data, restore an earlier moment; for a backup, choose one from `agentstate backup list` and pass --at';
+
 function explainLost(lost: LostGroup, isMissing: boolean): string {
-  const { group, namespaces, patterns, isAllowed, isDefault } = lost;
+  const { group, namespaces, patterns, isAllowed, isDefault, isGivenUp } = lost;
   const others = isDefault ? ['its namespaces without settings'] : [];
   const what = [...namespaces, ...patterns, ...others].join(', ');
   const after = isAllowed
     ? 'these namespaces are now empty'
     : 'these namespaces are unavailable, because they are pinned to other regions';
+  const effect = what === '' ? 'it served no namespace' : `${after}: ${what}`;
+  if (isGivenUp)
+    return `group ${group} had been given up, for example by an earlier restore; ${effect}\n${EARLIER_MOMENT}`;
   const why = isMissing ? 'was unavailable and is missing' : 'had no replica on this node';
-  return `group ${group} ${why}; ${what === '' ? 'it served no namespace' : `${after}: ${what}`}`;
+  return `group ${group} ${why}; ${effect}`;
 }
 
 const WIDTH = 30;

@@ -106,4 +106,7 @@ test('a restored node starts the groups that it did not hold, empty and above ev
     founders: [SELF],
     forming: false,
   });
+  // The group that is pinned elsewhere was given up, which a second restore reports.
+  const restored = new Set([META_GROUP, DEFAULT_GROUP, 2 as GroupId]);
+  expect(lostGroups(meta, restored, ELSEWHERE)).toMatchObject([{ group: 3, isGivenUp: true }]);
 });

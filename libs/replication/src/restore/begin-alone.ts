@@ -11,7 +11,7 @@ import {
 import { ApplyBatch, type Digest, markRestored, readApplied, type StateReader } from '#state-machine';
 import { Directory } from '../cluster/directory';
 import { groupBody, type GroupDocument, META_NAMESPACES, nodeBody } from '../cluster/documents';
-import { ENDED, wasRetired } from '../cluster/groups-in-use';
+import { ENDED, wasEnded, wasRetired } from '../cluster/groups-in-use';
 import type { FoundingMember } from '../cluster/identity';
 import { beginState } from '../group/bootstrap';
 import { DEFAULT_GROUP } from '../group/default-group';
@@ -78,6 +78,8 @@ export interface LostGroup {
   readonly isDefault: boolean;
   /** Whether a node of the region may hold it. If not, its namespaces stay unavailable. */
   readonly isAllowed: boolean;
+  /** Whether its cluster had given it up, so that only an earlier moment has its data. */
+  readonly isGivenUp: true | undefined;
   /** Whether it had no data. Snapshots lose the parts of such a group when it ends. */
   readonly isEmpty: true | undefined;
 }
@@ -101,6 +103,7 @@ export function lostGroups(
       .map(({ prefix }) => `${prefix}*`),
     isDefault: document.isHome ?? document.group === DEFAULT_GROUP,
     isAllowed: isAllowed(document, region),
+    isGivenUp: wasEnded(document) || undefined,
     isEmpty: document.isEmpty,
   }));
 }
