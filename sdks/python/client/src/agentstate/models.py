@@ -345,6 +345,8 @@ class Query(Filter, total=False):
     """Top-level fields of ``body`` to return. Default: all."""
     order: Literal["id", "-id", "commit_seq", "-commit_seq"]
     """The sort order. Default ``id``."""
+    allow_scan: bool
+    """Allows a ``where`` that no index covers to read many objects. Default false."""
 
 
 Patch = Union[Mapping[str, Any], Sequence[Mapping[str, Any]]]
