@@ -1,17 +1,12 @@
 import { trendOf } from '../../tools/launcher/level-off';
 import { diskMib, openFiles, residentMib } from '../../tools/launcher/usage';
 import type { ClusterNode } from '../launcher/cluster-node';
+import type { Gauge } from './gauge';
 import type { Ledger } from './ledger';
 import { DOCUMENTS_MIB } from './tenants';
 
 export const MEMORY_LIMIT_MIB = 1_024;
 const METRICS_TIMEOUT_MS = 2_000;
-
-/** A figure that is only printed. Those with the same label are printed together. */
-export interface Gauge {
-  readonly label: string;
-  readonly read: () => Promise<number> | number;
-}
 
 interface Series extends Gauge {
   readonly of: string;

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Erasure } from '#client';
 import type { ClusterNode } from '../launcher/cluster-node';
-import type { Gauge } from './figures';
+import type { Gauge } from './gauge';
 import { difference, type Load, pause } from './workloads';
 
 const REST_MS = 30_000;

@@ -1,5 +1,5 @@
 import type { ClusterNode } from '../launcher/cluster-node';
-import type { Gauge } from './figures';
+import type { Gauge } from './gauge';
 import { type Load, pause } from './workloads';
 
 const POLL_MS = 5_000;

@@ -1,5 +1,5 @@
 import type { SeededStream } from '#testkit';
-import type { Gauge } from './figures';
+import type { Gauge } from './gauge';
 import { DOCUMENT_BYTES, DOCUMENTS, INDEXED_PATH, Tenant } from './tenant';
 import { difference, type Load } from './workloads';
 

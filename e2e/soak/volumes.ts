@@ -1,7 +1,7 @@
 import { statfsSync } from 'node:fs';
 import path from 'node:path';
 import { CannotMount, mountVolume } from '../../tools/launcher/volume';
-import type { Gauge } from './figures';
+import type { Gauge } from './gauge';
 import { type Load, pause } from './workloads';
 
 /** The documents of the tenants take 275 MiB, and the other data, the log and the spare file at least 110 MiB. */
