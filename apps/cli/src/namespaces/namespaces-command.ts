@@ -336,10 +336,11 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
     limitsOf(one) || '-',
     indexesOf(one) || '-',
   ]);
+  const byName = new Map(namespaces.map((one) => [one.ns, one]));
   const text = table([
     ['NAMESPACE', 'REGIONS', 'REPLICAS', 'READERS', 'GROUP', 'STATE', 'LIMITS', 'INDEXES'],
     ...rows,
-    ...withDefaults.map((ns) => inheritedRow(ns, namespaces)),
+    ...withDefaults.map((ns) => inheritedRow(ns, byName)),
   ]);
   return text + diskWaitLines(namespaces.flatMap((namespace) => namespace.waiting_for_disk ?? []));
 }
@@ -347,10 +348,10 @@ function explainNamespaces(namespaces: readonly Namespace[], withDefaults: reado
 const regionsOf = (one: Namespace): readonly string[] | null => (one.effective ?? one).regions;
 
 /** A namespace without settings has those of the longest pattern that matches it. */
-function inheritedRow(ns: string, configured: readonly Namespace[]): string[] {
-  const [pattern] = configured
-    .filter((one) => one.ns.endsWith('*') && ns.startsWith(one.ns.slice(0, -1)))
-    .sort((a, b) => b.ns.length - a.ns.length);
+function inheritedRow(ns: string, byName: ReadonlyMap<string, Namespace>): string[] {
+  let pattern: Namespace | undefined;
+  for (let length = ns.length; length >= 0 && !pattern; length--)
+    pattern = byName.get(`${ns.slice(0, length)}*`);
   if (!pattern) return [ns, 'any', 'default', '-', '-', 'active', '-', '-'];
   const inherited = `as ${pattern.ns}`;
   return [ns, regionsOf(pattern)?.join(',') ?? 'any', inherited, '-', '-', pattern.state, inherited, '-'];
