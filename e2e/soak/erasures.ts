@@ -64,7 +64,7 @@ class User {
     ]);
   }
 
-  /** Reads the user's data, and describes the difference from what was written, or from nothing. */
+  /** Reads the user's data, and describes how it differs from the wanted state. */
   async problem(wanted: 'intact' | 'erased'): Promise<string | undefined> {
     const { packages, client, ledger } = this.load;
     const ids = ['profile', 'file'].map((id) => `${this.name}/${id}`);
