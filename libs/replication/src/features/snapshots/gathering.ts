@@ -1,6 +1,6 @@
 import type { GroupId, LogIndex, SnapshotCommand } from '#contracts';
-import type { Reservation } from '../../disk/disk-account';
 import type { SnapshotPart } from './archive';
+import type { RowsRoom } from './rows-room';
 
 /** The progress of a snapshot on this node. Each group that the node holds ends with a part, or as missing. */
 export class Gathering {
@@ -18,7 +18,7 @@ export class Gathering {
   constructor(
     readonly command: SnapshotCommand,
     readonly held: ReadonlySet<GroupId>,
-    readonly room: Promise<Reservation>,
+    readonly room: Promise<RowsRoom>,
     readonly sinceMs: number,
   ) {
     this.progressMs = sinceMs;

@@ -18,6 +18,7 @@ import type { CheckpointTaker } from './checkpoint-taker';
 import { Gathering } from './gathering';
 import type { HoldPoints } from './log-hold';
 import { PartQueue } from './part-queue';
+import type { RowsRoom } from './rows-room';
 import { describeGaps, gapsOf, isComplete, isUnproven } from './snapshot-gaps';
 import type { SnapshotRoom } from './snapshot-room';
 
@@ -316,7 +317,7 @@ export class NamedSnapshots {
         snapshotId,
         group,
         pieces,
-        room,
+        room: this.roomForRows(gathering, store.bytes()),
         earlierBytes,
         progressed,
         done,
@@ -331,6 +332,12 @@ export class NamedSnapshots {
     checkpoints
       .take(replica, { snapshotId, room, progressed: continueIfWanted })
       .then((taken) => done({ group, ...position, rows: 0, digest: '', ...taken }), failed);
+  }
+
+  private roomForRows(gathering: Gathering, bytes: number): Promise<RowsRoom> {
+    const room = gathering.room.then((rows) => rows.expect(bytes).then(() => rows));
+    room.catch((error: unknown) => this.fail(gathering, error as Error));
+    return room;
   }
 
   private giveUp(gathering: Gathering, group: GroupId): void {

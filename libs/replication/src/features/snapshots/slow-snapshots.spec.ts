@@ -41,7 +41,10 @@ beforeEach(() => {
     replica: () => ({}),
     shardWith: () => undefined,
     isDamaged: () => false,
-    room: { claim: () => Promise.resolve({ wrote: ignore, release: ignore }), noteFailure: ignore },
+    room: {
+      claim: () => Promise.resolve({ expect: () => Promise.resolve(), wrote: ignore, release: ignore }),
+      noteFailure: ignore,
+    },
     observer: { taken: ignore, warning: ignore },
     onPublished: ignore,
   } as unknown as NamedSnapshotsOptions);

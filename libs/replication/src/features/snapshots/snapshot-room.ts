@@ -2,6 +2,7 @@ import type { GroupId } from '#contracts';
 import type { DiskAccount, Reservation, RoomRequest } from '../../disk/disk-account';
 import { isNoRoom, missingBytesOf } from '../../disk/no-room';
 import type { Clock } from '../../ports';
+import { RowsRoom } from './rows-room';
 import { kindOf } from './snapshot-retention';
 
 export interface SnapshotRoomOptions {
@@ -18,7 +19,7 @@ export interface SnapshotRoomOptions {
 
 interface Prepared {
   readonly snapshotId: string;
-  readonly room: Promise<Reservation>;
+  readonly room: Promise<RowsRoom>;
   readonly untilMs: number;
 }
 
@@ -51,7 +52,7 @@ export class SnapshotRoom {
   }
 
   /** Returns the prepared room of a snapshot, or reserves it now. The caller releases it. */
-  claim(snapshotId: string): Promise<Reservation> {
+  claim(snapshotId: string): Promise<RowsRoom> {
     const { prepared } = this;
     if (prepared?.snapshotId !== snapshotId) return this.reserve(snapshotId);
     this.prepared = undefined;
@@ -82,7 +83,7 @@ export class SnapshotRoom {
     (await prepared?.room.catch(() => undefined))?.release();
   }
 
-  private async reserve(snapshotId: string): Promise<Reservation> {
+  private async reserve(snapshotId: string): Promise<RowsRoom> {
     const { rowBytes, mostCopyBytes, wouldFreeDisk } = this.options;
     const bytes = rowBytes();
     this.mayUseMargin = wouldFreeDisk();
@@ -91,7 +92,7 @@ export class SnapshotRoom {
     if (copyBytes > 0) (await this.reserveFor(snapshotId, { bytes: bytes + copyBytes })).release();
     const room = await this.reserveFor(snapshotId, { bytes });
     this.isLacking = false;
-    return room;
+    return new RowsRoom(room, bytes, (moreBytes) => this.reserveFor(snapshotId, { bytes: moreBytes }));
   }
 
   private async reserveFor(
