@@ -210,6 +210,13 @@ describe('token inspect', () => {
     expect(forged).toMatchObject({ code: 1, out: expect.stringContaining('BAD') as string });
   });
 
+  test('names an empty key file as the reason why the signature is not checked', async () => {
+    const token = await mint('--ns a --ops GET');
+    const { err, code } = await run(['token', 'inspect', token], { CAP_KEY_ACTIVE_FILE: devNull });
+    expect(err).toContain(`CAP_KEY_ACTIVE_FILE names the empty file ${devNull}`);
+    expect(code).toBe(0);
+  });
+
   test('rejects an expired token after the tolerated clock skew', async () => {
     const sign = createSigner({ algorithm: 'HS256', key: Buffer.alloc(32, 7), kid: 'active' });
     const at = (exp: number): string => sign({ ns: 'a', ops: ['GET'], iat: 0, exp });

@@ -35,17 +35,21 @@ export function* signingKeys(options: KeyOptions, environment: NodeJS.ProcessEnv
 export function mintingKey(options: KeyOptions, environment: NodeJS.ProcessEnv): SigningKey {
   const [key] = signingKeys(options, environment);
   if (key !== undefined) return key;
-  const file = environment['CAP_KEY_ACTIVE_FILE'];
-  if (file && variable(environment, 'CAP_KEY_ACTIVE') === undefined)
-    throw new CommandFailure(
-      `CAP_KEY_ACTIVE_FILE names the empty file ${file}. Write the key of the server into it.`,
-    );
+  const emptyFile = describeEmptyKeyFile(environment);
+  if (emptyFile !== undefined) throw new CommandFailure(emptyFile);
   throw new CommandFailure(
     options.kid === undefined
       ? 'no signing key is set. Set CAP_KEY_ACTIVE (or CAP_KEY_ACTIVE_FILE) to the key of the ' +
           'server. To create a new one: export CAP_KEY_ACTIVE="$(openssl rand -base64 32)"'
       : `no key has the id ${JSON.stringify(options.kid)}. Check CAP_KEY_ACTIVE_ID and CAP_KEY_NEXT_ID.`,
   );
+}
+
+/** Returns a message if the active key is missing because its file is empty. */
+export function describeEmptyKeyFile(environment: NodeJS.ProcessEnv): string | undefined {
+  const file = environment['CAP_KEY_ACTIVE_FILE'];
+  if (!file || variable(environment, 'CAP_KEY_ACTIVE') !== undefined) return undefined;
+  return `CAP_KEY_ACTIVE_FILE names the empty file ${file}. Write the key of the server into it.`;
 }
 
 /** Reads a variable, or the file named by `…_FILE`. Empty variables and files count as unset. */

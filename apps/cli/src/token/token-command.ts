@@ -10,7 +10,7 @@ import { deriveCommand } from './derive-command';
 import { explainToken, type InspectedToken, readToken } from './inspected-token';
 import { mintCommand } from './mint-command';
 import { revocationsCommand, revokeCommand, unrevokeCommand } from './revoke-commands';
-import { type KeyOptions, signingKeys, variable } from './signing-keys';
+import { describeEmptyKeyFile, type KeyOptions, signingKeys, variable } from './signing-keys';
 
 export function tokenCommand(terminal: Terminal): Command {
   return new Command('token')
@@ -72,6 +72,8 @@ function inspectCommand(terminal: Terminal): Command {
 function checkHere(text: string, options: InspectOptions, terminal: Terminal): Promise<InspectedToken> {
   const issuers = variable(terminal.environment, 'OIDC_ISSUERS');
   const keys = [...signingKeys(options, terminal.environment)];
+  const emptyFile = keys.length === 0 ? describeEmptyKeyFile(terminal.environment) : undefined;
+  if (emptyFile !== undefined) terminal.err(`${emptyFile}\n`);
   return readToken(text, keys, issuers === undefined ? [] : parseIssuers(issuers), terminal.nowMs());
 }
 

@@ -14,7 +14,11 @@ export function configWarnings(environment: NodeJS.ProcessEnv): readonly string[
       continue;
     warnings.push(`${name} has quotes, spaces or a CR around it; they count as part of the value.`);
   }
-  if (dataDirOf(environment) !== (reader(environment)('DATA_DIR') ?? './data')) {
+  const read = reader(environment);
+  const emptyKey = read.emptyFile('CAP_KEY_ACTIVE');
+  const isOpen = read('CAP_KEY_ACTIVE') === undefined && (read('OIDC_ISSUERS') ?? []).length === 0;
+  if (isOpen && emptyKey !== undefined) warnings.push(`${emptyKey}, so this node checks no tokens.`);
+  if (dataDirOf(environment) !== (read('DATA_DIR') ?? './data')) {
     warnings.push(
       'The name of the data folder contains the quotes, CR, spaces or ~ of DATA_DIR. Stop the node and rename the folder.',
     );

@@ -114,6 +114,9 @@ describe('readConfig', () => {
     expect(readConfig({ ...DEV, CLUSTER_SECRET_FILE: path }).clusterSecretAbsence).toBe(
       isEmpty('CLUSTER_SECRET'),
     );
+    expect(configWarnings({ ...DEV, CAP_KEY_ACTIVE_FILE: path })).toEqual([
+      `${isEmpty('CAP_KEY_ACTIVE')}, so this node checks no tokens.`,
+    ]);
     // The chart mounts empty files for the keys that a secret lacks.
     const { capabilityKeys } = readConfig({ CAP_KEY_ACTIVE: GUIDE_KEY, CAP_KEY_NEXT_FILE: path });
     expect(capabilityKeys).toHaveLength(1);
