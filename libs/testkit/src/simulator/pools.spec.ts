@@ -1,5 +1,5 @@
-/** Goal: the order of a pool and its news hold across nodes and elections. */
-import type { RunAction } from '#contracts';
+/** Goal: the order of a pool and its news hold across nodes and elections, and no worker stays at a node that is cut off. */
+import type { RunAction, StateError } from '#contracts';
 import { COMMAND_LEVEL, NO_SETTINGS } from '#replication';
 import { QuietCluster } from './quiet-cluster';
 import { parsed } from './run-client';
@@ -8,6 +8,16 @@ import type { SimHost } from './sim-host';
 const PATTERNS = [{ text: 't/', isPrefix: true }];
 const LIMIT = { timeoutMs: 10_000 };
 const NEVER = new AbortController().signal;
+const HOUR_MS = 3_600_000;
+const CLAIM = {
+  patterns: PATTERNS,
+  filter: {},
+  owner: 'w',
+  ttlMs: 600_000,
+  limit: 1,
+  waitMs: 20_000,
+  runs: { maxAttempts: 5, retryDelayMs: 0, listener: 'ear' },
+};
 
 let cluster: QuietCluster;
 let sent = 0;
@@ -38,19 +48,9 @@ function send(host: SimHost, ns: string, id: string) {
 }
 
 async function claim({ node }: SimHost, count = 1): Promise<string[]> {
-  const runs = { maxAttempts: 5, retryDelayMs: 0, listener: 'ear' };
-  const request = {
-    patterns: PATTERNS,
-    filter: {},
-    owner: 'w',
-    ttlMs: 600_000,
-    limit: 1,
-    waitMs: 20_000,
-    runs,
-  };
   const ids: string[] = [];
   while (ids.length < count) {
-    const { claims } = await cluster.response(node!.engine.pools.claim(request, { ...LIMIT, signal: NEVER }));
+    const { claims } = await cluster.response(node!.engine.pools.claim(CLAIM, { ...LIMIT, signal: NEVER }));
     for (const { outcome } of claims)
       ids.push(parsed<{ body: { id: string } }>((outcome.results[0] as { json: Uint8Array }).json).body.id);
   }
@@ -86,4 +86,52 @@ test('every node has the news of a group, with or without a replica, and accepts
   await act(first, 't/a', { type: 'stop', id: 'stopped' });
   const expected = { isMissed: false, objects: [{ ns: 't/a', id: 'runs/run/stopped' }] };
   expect(await cluster.response(waiting)).toMatchObject(cluster.up.map(() => expected));
+}, 60_000);
+
+/** Begins the two waits of a worker. Each stores its end in the result: an error code, or `responded`. */
+async function waitAsWorker({ node }: SimHost, waitMs: number): Promise<{ claim?: string; news?: string }> {
+  const { pools } = node!.engine;
+  const read = (cursor: Record<number, number>, waitMs: number) =>
+    pools.news({ patterns: PATTERNS, listener: 'ear', cursor, namespaces: [], waitMs }, NEVER);
+  let { cursor, isMissed } = await cluster.response(read({}, 1_000));
+  while (isMissed) ({ cursor, isMissed } = await cluster.response(read(cursor, 1_000)));
+  const waits = {
+    claim: pools.claim({ ...CLAIM, waitMs }, { ...LIMIT, signal: NEVER }),
+    news: read(cursor, waitMs),
+  };
+  const ends: Record<string, string> = {};
+  for (const [name, wait] of Object.entries(waits))
+    wait.then(
+      () => (ends[name] = 'responded'),
+      ({ code }: StateError) => (ends[name] = code),
+    );
+  return ends;
+}
+
+test.each([
+  ['the leader', {}, (host: SimHost) => host === cluster.leader],
+  ['a follower', {}, (host: SimHost) => host !== cluster.leader],
+  ['a node without a replica', { regional: true }, (host: SimHost) => cluster.status(host) === undefined],
+])(
+  '%s sends its workers away when it is cut off',
+  async (_, layout, isChosen) => {
+    await begin(layout);
+    await cluster.until('the node', () => cluster.up.some(isChosen));
+    const host = cluster.up.find(isChosen)!;
+    const ends = await waitAsWorker(host, HOUR_MS);
+    for (const other of cluster.up) if (other !== host) cluster.run.network.sever(host.member, other.member);
+    await cluster.until('end of both waits', () => Object.keys(ends).length === 2);
+    const unavailable = expect.stringMatching(/^(no_leader|timeout)$/) as string;
+    expect(ends).toEqual({ claim: unavailable, news: unavailable });
+  },
+  60_000,
+);
+
+test('an election ends no wait of a worker', async () => {
+  const follower = await begin();
+  const ends = await waitAsWorker(follower, HOUR_MS);
+  cluster.leader!.crash(false);
+  const endMs = cluster.run.scheduler.nowMs + 10_000;
+  await cluster.until('end of the wait', () => cluster.run.scheduler.nowMs >= endMs);
+  expect(ends).toEqual({});
 }, 60_000);

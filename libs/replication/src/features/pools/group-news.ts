@@ -34,6 +34,8 @@ export function newsIn(changes: readonly ChangeBatch[]): readonly NewsItem[] {
 export class GroupNews {
   usedMs = 0;
   isTailed = false;
+  /** Set while its news must come from a leader that can't be reached. */
+  error: Error | undefined;
   /** The replica whose changes continue the items. */
   source: object | undefined;
   private page: { afterSeq: number; throughSeq: number; readonly items: NewsItem[] } | undefined;

@@ -111,10 +111,14 @@ export class OfferBoard {
     });
   }
 
+  endWaits(): void {
+    for (const { give } of this.idle) give([]);
+  }
+
   /** Ends all waits and polls. */
   close(): void {
     this.groups.clear();
-    for (const { give } of this.idle) give([]);
+    this.endWaits();
   }
 
   private serve(): void {

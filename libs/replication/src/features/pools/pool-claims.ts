@@ -87,7 +87,7 @@ export class PoolClaims {
     for (const [key, board] of this.boards) {
       try {
         if (board.isUnusedSince(fromMs)) this.close(key);
-        else board.follow(this.parts.groups.remembered(board.pool.patterns).keys());
+        else this.update(board);
       } catch (error) {
         if (!(error instanceof StateError)) throw error;
         // Its claims get the same error.
@@ -108,6 +108,14 @@ export class PoolClaims {
     this.boards.set(keyOfPool(pool), board);
     board.follow(groups);
     return board;
+  }
+
+  private update(board: OfferBoard): void {
+    const { groups } = this.parts;
+    const { patterns } = board.pool;
+    board.follow(groups.remembered(patterns).keys());
+    const { errors, isTotal } = board.failures;
+    if (errors.size > 0 && isTotal && groups.hasLost(patterns)) board.endWaits();
   }
 
   private close(key: string): void {

@@ -1,4 +1,4 @@
-import type { GroupId, NamespacePattern } from '#contracts';
+import { type GroupId, META_GROUP, type NamespacePattern } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 
 /** The sets of patterns whose groups a node remembers. */
@@ -11,7 +11,7 @@ export class PoolGroups {
   private readonly recent = new Map<string, Leads>();
   private isOutdated = false;
 
-  constructor(private readonly context: Pick<NodeContext, 'directory' | 'routing'>) {}
+  constructor(private readonly context: Pick<NodeContext, 'directory' | 'driver' | 'routing'>) {}
 
   /** Reads all patterns. Throws `region_not_allowed` if only other regions serve the patterns. */
   current(patterns: readonly NamespacePattern[]): Leads {
@@ -34,6 +34,18 @@ export class PoolGroups {
     if (this.recent.size >= REMEMBERED) this.recent.clear();
     this.recent.set(key, leads);
     return leads;
+  }
+
+  /**
+   * Whether this node has been unable to follow all groups of the patterns for longer than an election takes. If it can't
+   * reach their leaders either, it must end the waits of workers, so that they try another node. The meta group stands in
+   * for a group without a replica here.
+   */
+  hasLost(patterns: readonly NamespacePattern[]): boolean {
+    const { driver } = this.context;
+    return [...this.remembered(patterns).keys()].every(
+      (group) => (driver.get(group) ?? driver.get(META_GROUP))?.judgement.isCurrent === false,
+    );
   }
 
   directoryChanged(): void {

@@ -59,7 +59,7 @@ export class RunNews {
     );
   }
 
-  /** Resolves once there is something to report, or at the end of the wait. */
+  /** Resolves once there is something to report, or at the end of the wait. Rejects if this node gets no news any more. */
   async read(request: NewsRequest, signal: AbortSignal): Promise<News> {
     const { router, routing } = this.context;
     router.refuseWhenDraining();
@@ -71,7 +71,9 @@ export class RunNews {
       routes = routing.changes;
       // The worker must learn of these even if the whole pattern has left.
       if (elsewhere.length === 0) news = this.collect(request, news.cursor);
-      return news.isMissed || news.objects.length + elsewhere.length > 0;
+      const hasNews = news.isMissed || news.objects.length + elsewhere.length > 0;
+      if (!hasNews) this.refuseWhenCutOff(request.patterns);
+      return hasNews;
     });
     return { ...news, elsewhere };
   }
@@ -123,6 +125,14 @@ export class RunNews {
     return { cursor, objects: [...objects.values()], isMissed };
   }
 
+  /** An empty response would keep the worker at this node. */
+  private refuseWhenCutOff(patterns: readonly NamespacePattern[]): void {
+    const groups = [...this.poolGroups.remembered(patterns).keys()];
+    const errors = groups.map((group) => this.groups.get(group)?.error);
+    const [error] = errors;
+    if (error && !errors.includes(undefined) && this.poolGroups.hasLost(patterns)) throw error;
+  }
+
   private async pageOf({ group }: Replica, afterSeq: number | undefined): Promise<NewsPage> {
     this.context.router.refuseWhenDraining();
     const news = this.newsOf(group);
@@ -157,12 +167,14 @@ export class RunNews {
     while (this.groups.get(group) === news && this.needsLeader(group)) {
       try {
         this.append(news, await this.polls.poll(group, { afterSeq: news.throughSeq }));
-      } catch {
-        // The claims of the pool report that the group is unavailable.
+        news.error = undefined;
+      } catch (error) {
+        news.error = error as Error;
         await new Promise<void>((resolve) => this.context.clock.after(POLL_AGAIN_MS, resolve));
       }
     }
     news.isTailed = false;
+    news.error = undefined;
   }
 
   private append(news: GroupNews, page: NewsPage): void {
