@@ -45,6 +45,20 @@ test('an outdated replica deletes its state if its new copy only fits without it
   await cluster.until('catch-up', () => (cluster.status(follower)?.applied ?? 0) >= applied);
 }, 60_000);
 
+test('the new copy continues from the log, although the group has changed since it was made', async () => {
+  const cluster = await filledCluster();
+  const follower = await outdatedFollower(cluster);
+  const isDeleted = (): boolean => follower.node?.damage()[0]?.isDeleted === true;
+  leaveFree(follower, (OBJECTS * OBJECT_BYTES) / 2);
+  follower.boot();
+  await cluster.until('deletion', isDeleted);
+  await cluster.until('repair', () => !isDeleted());
+  await cluster.response(cluster.write(cluster.leader!, 'after the copy'));
+  const { applied } = cluster.status(cluster.leader!)!;
+  await cluster.until('catch-up', () => isDeleted() || (cluster.status(follower)?.applied ?? 0) >= applied);
+  expect(isDeleted()).toBe(false);
+}, 60_000);
+
 test('it keeps its state, and names the disk, while another voter is down', async () => {
   const cluster = await filledCluster();
   const follower = await outdatedFollower(cluster);

@@ -30,7 +30,7 @@ export interface SnapshotReceiverOptions {
 
 /**
  * The receiving side of a snapshot. It fetches the offered state into a store beside the current one, verifies and
- * installs it, and only then notifies the core. Until then the replica continues as it was. If anything fails, it stays
+ * installs it, and only then passes it to the core. Until then the replica continues as it was. If anything fails, it stays
  * like that, and the leader offers a snapshot again.
  */
 export class SnapshotReceiver {
@@ -51,24 +51,25 @@ export class SnapshotReceiver {
     for (const [replica, message] of [...this.waiting]) {
       this.waiting.delete(replica);
       const isHeld = this.options.driver.get(replica.group) === replica;
-      if (isHeld && this.running && replica.leader === message.from) this.offer(replica, message);
+      if (isHeld && this.running && replica.leader === message.from) this.beginFetch(replica, message);
     }
   }
 
-  /** Starts to fetch an offered snapshot, unless a transfer is under way. */
+  /**
+   * Responds with the replica's own position, and starts to fetch the offered snapshot. The leader may not know that
+   * position, for example after a repair has installed a newer state. It then continues from its log, which ends the fetch.
+   */
   offer(replica: Replica, message: Message): void {
     if (this.receiving.has(replica.group)) return;
-    const { term, commit } = replica.status();
-    if (message.term < term || (message.snapshot?.index ?? 0) <= commit) {
-      // The offer is outdated: the core can respond without the data.
-      this.options.step(replica, message);
-      return;
-    }
-    if (replica.applied >= (message.snapshot?.index ?? 0)) {
-      // An earlier transfer has installed this state, but the core ignored it, because its offer was outdated by then.
-      this.options.step(replica, { ...message, snapshot: replica.snapshotOfState() });
-      return;
-    }
+    // Without a state, the core can only respond to an offer that is outdated.
+    const snapshot = replica.snapshotOfState();
+    if (snapshot !== undefined) this.options.step(replica, { ...message, snapshot });
+    else if (isOutdated(replica, message)) this.options.step(replica, message);
+    this.beginFetch(replica, message);
+  }
+
+  private beginFetch(replica: Replica, message: Message): void {
+    if (this.receiving.has(replica.group) || isOutdated(replica, message)) return;
     this.receiving.add(replica.group);
     void this.fetch(replica, message)
       .catch((error: unknown) => {
@@ -89,7 +90,8 @@ export class SnapshotReceiver {
       const isOnlySource = (): boolean =>
         this.options.driver.get(replica.group) === replica &&
         [message.from, NO_MEMBER].includes(replica.leader);
-      await this.copy(replica.group, message.from, next, isOnlySource);
+      const isNeeded = (): boolean => !hasReached(replica, message);
+      await this.copy(replica.group, message.from, next, { isOnlySource, isNeeded });
       const { appliedIndex } = readApplied(next.store);
       if (!this.running || replica.status().commit >= appliedIndex) {
         await next.abandon();
@@ -104,6 +106,7 @@ export class SnapshotReceiver {
       }
       replica.applier.resume();
       await next.abandon();
+      if (hasReached(replica, message)) return;
       throw error;
     }
     const before = replica.replaceState(next.store);
@@ -115,24 +118,35 @@ export class SnapshotReceiver {
   }
 
   /** Copies a member's state into an empty store, and marks it as installed. That member need not be the leader. */
-  async copy(group: GroupId, from: MemberId, copy: StateCopy, isOnlySource = () => false): Promise<void> {
+  async copy(
+    group: GroupId,
+    from: MemberId,
+    copy: StateCopy,
+    { isOnlySource = (): boolean => false, isNeeded = (): boolean => true } = {},
+  ): Promise<void> {
     const { downloads, attempts } = this.options;
     const download = downloads.open({
       from,
       kind: PeerKind.snapshotChunk,
       retries: (failures) => this.running && (failures < attempts || isOnlySource()),
     });
-    await this.storeChunks(group, download, copy).finally(() => download.close());
+    await this.storeChunks(group, download, copy, isNeeded).finally(() => download.close());
     const installed = encodeInstalled(readApplied(copy.store).appliedIndex);
     copy.store.write({ puts: [[INSTALLED_KEY, installed]], deletes: [] });
   }
 
-  private async storeChunks(group: GroupId, download: Download, copy: StateCopy): Promise<void> {
+  private async storeChunks(
+    group: GroupId,
+    download: Download,
+    copy: StateCopy,
+    isNeeded: () => boolean,
+  ): Promise<void> {
     const joiner = new RowJoiner();
     let transfer = 0;
     for (let sequence = 0; ; sequence++) {
       const page = await download.page(encodeChunkRequest({ group, transfer, sequence }));
       if (!this.running) throw new StateError('draining', 'The node is stopping.');
+      if (!isNeeded()) throw new Error('the replica has caught up from the log');
       const chunk = decodeChunk(unseal(page, this.options.digest));
       if ((transfer !== 0 && chunk.transfer !== transfer) || chunk.sequence !== sequence)
         throw new Error(`requested snapshot chunk ${sequence}, but received ${chunk.sequence}`);
@@ -144,6 +158,14 @@ export class SnapshotReceiver {
       copy.checkRoom();
     }
   }
+}
+
+function hasReached(replica: Replica, offer: Message): boolean {
+  return (offer.snapshot?.index ?? 0) <= replica.status().commit;
+}
+
+function isOutdated(replica: Replica, offer: Message): boolean {
+  return offer.term < replica.status().term || hasReached(replica, offer);
 }
 
 function asError(error: unknown): Error {
