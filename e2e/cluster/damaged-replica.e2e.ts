@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { GroupId } from '#contracts';
 import { RocksStateStores } from '#storage';
@@ -122,6 +122,25 @@ test('two of three nodes find corruption in data that no client reads, and copy 
       for (const id of IDS) await request(url, 'GET', `v1/${encodeURIComponent(NS)}/objects/${id}`);
       expect(await textAt(`${url}/metrics`)).toMatch(/^storage_corruptions_total [1-9]/m);
     }
+  });
+}, 240_000);
+
+test('a repair deletes the copy of an interrupted one before it needs the room', async () => {
+  await Cluster.with({ nodes: 3 }, async (cluster) => {
+    await cluster.ready();
+    const victim = cluster.nodes[2]!;
+    await cluster.converged();
+    await victim.terminate();
+    const folder = path.join(victim.dataDir, 'groups', String(GROUP));
+    const generations = async (): Promise<number[]> =>
+      (await readdir(folder)).map(Number).filter(Number.isInteger);
+    const [current = 0] = await generations();
+    await writeFile(path.join(folder, String(current), 'CURRENT'), 'corrupt');
+    await mkdir(path.join(folder, String(current + 1)));
+    await victim.start();
+    await until('the repair', hasRepaired(victim));
+    // A new generation follows all that are still on the disk.
+    expect(await generations()).toEqual([current + 1]);
   });
 }, 240_000);
 

@@ -202,6 +202,8 @@ export interface StateStores {
   readonly emptyStateBytes?: number;
   /** Starts a new state beside the current one; one at a time for each group. */
   begin(group: GroupId): Promise<NextGeneration>;
+  /** Deletes the new states that a crash has left beside the current one. `open` does that only if it succeeds. */
+  removeUnfinished?(group: GroupId): Promise<void>;
   /** Groups that have data on the disk. */
   groups(): Promise<readonly GroupId[]>;
   /** Deletes a closed replica's data from the disk. */

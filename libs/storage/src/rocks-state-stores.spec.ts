@@ -129,6 +129,21 @@ describe('generations', () => {
     expect(await value()).toBe('old');
   });
 
+  it('that are unfinished can be removed without opening the current one, unless the pointer is corrupt', async () => {
+    await (await start('old')).close();
+    await (await stores.begin(GROUP)).store.close();
+    const pointer = join(root, 'groups', String(GROUP), 'CURRENT');
+    for (const content of ['', 'agentstate-state 1\ngeneration 5\n']) {
+      writeFileSync(pointer, content);
+      await stores.removeUnfinished(GROUP);
+      expect(folders()).toEqual(['1', '2', 'CURRENT']);
+    }
+    writeFileSync(pointer, 'agentstate-state 1\ngeneration 1\n');
+    await stores.removeUnfinished(GROUP);
+    expect(folders()).toEqual(['1', 'CURRENT']);
+    expect(await value()).toBe('old');
+  });
+
   it('cannot be opened twice at the same time', async () => {
     const store = await start('old');
     await expect(stores.open(GROUP)).rejects.toThrow(StateStoreFailure);

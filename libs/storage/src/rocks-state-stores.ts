@@ -154,6 +154,14 @@ export class RocksStateStores implements StateStores {
     return { store, rowsFrom: (source) => store.rowsFrom(source), install, cleanUp, abandon };
   }
 
+  /** Deletes nothing if the pointer is corrupt, because any generation may then be the current one. */
+  async removeUnfinished(group: GroupId): Promise<void> {
+    const groupFolder = await this.makeGroupFolder(group);
+    const current = await readPointer(groupFolder).catch(() => undefined);
+    if (current !== undefined && (await generationsIn(groupFolder)).includes(current))
+      await removeGenerationsBut(groupFolder, current);
+  }
+
   async destroy(group: GroupId): Promise<void> {
     const groupFolder = join(this.folder, String(group));
     await mkdir(this.folder, { recursive: true });

@@ -68,6 +68,8 @@ export class StateRepair {
     this.sources.set(group, source);
     const replica = driver.get(group);
     if (replica !== undefined) handLeadershipOver(replica, (voter) => voter === source);
+    // The copy of an interrupted repair would take the room of this one.
+    await this.context.stores.removeUnfinished?.(group);
     const next = await stateCopies.begin('catch_up', group, source);
     try {
       await copyState(group, source, next);
