@@ -108,6 +108,15 @@ async function waitAsWorker({ node }: SimHost, waitMs: number): Promise<{ claim?
   return ends;
 }
 
+async function endsAfterCut(host: SimHost): Promise<object> {
+  const ends = await waitAsWorker(host, HOUR_MS);
+  for (const other of cluster.up) if (other !== host) cluster.run.network.sever(host.member, other.member);
+  await cluster.until('end of both waits', () => Object.keys(ends).length === 2);
+  return ends;
+}
+
+const REFUSED = { claim: expect.stringMatching(/^(no_leader|timeout)$/) as string, news: 'no_leader' };
+
 test.each([
   ['the leader', {}, (host: SimHost) => host === cluster.leader],
   ['a follower', {}, (host: SimHost) => host !== cluster.leader],
@@ -117,15 +126,23 @@ test.each([
   async (_, layout, isChosen) => {
     await begin(layout);
     await cluster.until('the node', () => cluster.up.some(isChosen));
-    const host = cluster.up.find(isChosen)!;
-    const ends = await waitAsWorker(host, HOUR_MS);
-    for (const other of cluster.up) if (other !== host) cluster.run.network.sever(host.member, other.member);
-    await cluster.until('end of both waits', () => Object.keys(ends).length === 2);
-    const unavailable = expect.stringMatching(/^(no_leader|timeout)$/) as string;
-    expect(ends).toEqual({ claim: unavailable, news: unavailable });
+    expect(await endsAfterCut(cluster.up.find(isChosen)!)).toEqual(REFUSED);
   },
   60_000,
 );
+
+test('a node that is cut off sends its workers away, although it has the only replica of one tenant', async () => {
+  const first = await begin();
+  const settings = { ...NO_SETTINGS, regions: ['local'], replicas: 1 };
+  await cluster.response(first.node!.engine.namespaces.set('t/cheap', settings));
+  const leadsTenant = (host: SimHost): boolean => {
+    const group = host.node!.directory.groupOf('t/cheap');
+    const own = host.statuses().find((status) => status.group === group);
+    return own?.role === 'leader' && own.configuration.voters.length === 1;
+  };
+  await cluster.until('the replica', () => cluster.up.some(leadsTenant));
+  expect(await endsAfterCut(cluster.up.find(leadsTenant)!)).toEqual(REFUSED);
+}, 60_000);
 
 test('an election ends no wait of a worker', async () => {
   const follower = await begin();

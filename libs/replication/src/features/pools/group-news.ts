@@ -35,7 +35,7 @@ export class GroupNews {
   usedMs = 0;
   isTailed = false;
   /** Set while its news must come from a leader that can't be reached. */
-  error: Error | undefined;
+  isFailing = false;
   /** The replica whose changes continue the items. */
   source: object | undefined;
   private page: { afterSeq: number; throughSeq: number; readonly items: NewsItem[] } | undefined;

@@ -74,7 +74,7 @@ export class PoolClaims {
     this.parts.groups.remembered(patterns);
     const { errors, isTotal } = board.failures;
     const [error] = errors.values();
-    if (error && isTotal) throw error;
+    if (error && (isTotal || this.isCutOff(board))) throw error;
     return { claims: [], warning: warningOf(errors) };
   }
 
@@ -111,11 +111,12 @@ export class PoolClaims {
   }
 
   private update(board: OfferBoard): void {
-    const { groups } = this.parts;
-    const { patterns } = board.pool;
-    board.follow(groups.remembered(patterns).keys());
-    const { errors, isTotal } = board.failures;
-    if (errors.size > 0 && isTotal && groups.hasLost(patterns)) board.endWaits();
+    board.follow(this.parts.groups.remembered(board.pool.patterns).keys());
+    if (this.isCutOff(board)) board.endWaits();
+  }
+
+  private isCutOff({ pool, failures }: OfferBoard): boolean {
+    return this.parts.groups.isCutOff(pool.patterns, (group) => failures.errors.has(group));
   }
 
   private close(key: string): void {

@@ -1,5 +1,6 @@
 import { type GroupId, META_GROUP, type NamespacePattern } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
+import { nodeOf } from '../../cluster/shards';
 
 /** The sets of patterns whose groups a node remembers. */
 const REMEMBERED = 1_024;
@@ -11,7 +12,12 @@ export class PoolGroups {
   private readonly recent = new Map<string, Leads>();
   private isOutdated = false;
 
-  constructor(private readonly context: Pick<NodeContext, 'directory' | 'driver' | 'routing'>) {}
+  constructor(
+    private readonly context: Pick<
+      NodeContext,
+      'directory' | 'driver' | 'identity' | 'network' | 'region' | 'routing'
+    >,
+  ) {}
 
   /** Reads all patterns. Throws `region_not_allowed` if only other regions serve the patterns. */
   current(patterns: readonly NamespacePattern[]): Leads {
@@ -37,15 +43,16 @@ export class PoolGroups {
   }
 
   /**
-   * Whether this node has been unable to follow all groups of the patterns for longer than an election takes. If it can't
-   * reach their leaders either, it must end the waits of workers, so that they try another node. The meta group stands in
-   * for a group without a replica here.
+   * Whether this node must end the waits of workers, so that they try another one. It has then been without all groups of
+   * the patterns for longer than an election takes, or without some of them because it reaches no other node.
    */
-  hasLost(patterns: readonly NamespacePattern[]): boolean {
+  isCutOff(patterns: readonly NamespacePattern[], hasFailed: (group: GroupId) => boolean): boolean {
     const { driver } = this.context;
-    return [...this.remembered(patterns).keys()].every(
-      (group) => (driver.get(group) ?? driver.get(META_GROUP))?.judgement.isCurrent === false,
-    );
+    // The meta group stands in for a group without a replica here.
+    const isLost = (group: GroupId): boolean =>
+      hasFailed(group) && (driver.get(group) ?? driver.get(META_GROUP))?.judgement.isCurrent === false;
+    const groups = [...this.remembered(patterns).keys()];
+    return groups.some(isLost) && (groups.every(isLost) || this.isAlone());
   }
 
   directoryChanged(): void {
@@ -55,5 +62,16 @@ export class PoolGroups {
   tick(): void {
     if (this.isOutdated) this.recent.clear();
     this.isOutdated = false;
+  }
+
+  /** The only node of a region doesn't count: its workers have no other node for the namespaces that are pinned there. */
+  private isAlone(): boolean {
+    const { directory, identity, network, region } = this.context;
+    const others = [...directory.nodes.values()].filter(
+      ({ name, state }) => state === 'active' && nodeOf(name) !== nodeOf(identity.name),
+    );
+    return (
+      others.some((node) => node.region === region) && !others.some(({ member }) => network.connected(member))
+    );
   }
 }

@@ -6,6 +6,7 @@ import {
   type NamespacePattern,
 } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
+import { noLeader } from '../../errors';
 import type { Replica } from '../../group/replica';
 import { PeerKind } from '../../protocol/peer-kinds';
 import { GroupNews, newsIn, type NewsPage } from './group-news';
@@ -127,10 +128,8 @@ export class RunNews {
 
   /** An empty response would keep the worker at this node. */
   private refuseWhenCutOff(patterns: readonly NamespacePattern[]): void {
-    const groups = [...this.poolGroups.remembered(patterns).keys()];
-    const errors = groups.map((group) => this.groups.get(group)?.error);
-    const [error] = errors;
-    if (error && !errors.includes(undefined) && this.poolGroups.hasLost(patterns)) throw error;
+    if (this.poolGroups.isCutOff(patterns, (group) => this.groups.get(group)?.isFailing === true))
+      throw noLeader();
   }
 
   private async pageOf({ group }: Replica, afterSeq: number | undefined): Promise<NewsPage> {
@@ -167,14 +166,14 @@ export class RunNews {
     while (this.groups.get(group) === news && this.needsLeader(group)) {
       try {
         this.append(news, await this.polls.poll(group, { afterSeq: news.throughSeq }));
-        news.error = undefined;
-      } catch (error) {
-        news.error = error as Error;
+        news.isFailing = false;
+      } catch {
+        news.isFailing = true;
         await new Promise<void>((resolve) => this.context.clock.after(POLL_AGAIN_MS, resolve));
       }
     }
     news.isTailed = false;
-    news.error = undefined;
+    news.isFailing = false;
   }
 
   private append(news: GroupNews, page: NewsPage): void {
