@@ -1,7 +1,7 @@
 import type { GivenUp, GroupId, LogIndex, MemberId, SnapshotCommand } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { DiskAccount } from '../../disk/disk-account';
-import { type DamagedGroups, StateOutvoted } from '../../group/damaged-groups';
+import { type DamagedGroups, StateDeleted, StateOutvoted } from '../../group/damaged-groups';
 import type { Driver } from '../../group/driver';
 import type { Forwarding } from '../../peers/forwarding';
 import type { NodeIdentity } from '../../cluster/identity';
@@ -113,6 +113,14 @@ export class NodeSnapshots {
       ...options,
       peerParts: this.peerParts,
       records: () => this.named.records(),
+      blockedCopies: () =>
+        options.disk
+          .status()
+          .waits.flatMap(({ work, group, missingBytes }) =>
+            work === 'catch_up' && group !== undefined && damaged.get(group) instanceof StateDeleted
+              ? [{ group, missingBytes }]
+              : [],
+          ),
       isVerifying: ({ snapshotId }) => snapshotId === this.verifier.snapshotId,
       isUploading: ({ snapshotId, parts }) => parts.some(({ group }) => isUploading(snapshotId, group)),
     });

@@ -33,3 +33,26 @@ test('SNAPSHOT_KEEP spares the last snapshot that another shard has verified', a
   await pruner.deleteExpired();
   expect(records.map(({ snapshotId }) => snapshotId)).toEqual(['auto-2']);
 });
+
+test.each([
+  ['loses', 100, [['auto-1', 2]]],
+  ['keeps', 101, []],
+])(
+  'the last scheduled snapshot %s a deleted state of 100 bytes if its copy lacks %d',
+  async (_, missingBytes, expected) => {
+    const parts = [1, 2].map((group) => ({ group, bytes: 100, digest: 'known' }));
+    const records = ['auto-1', 'snap-2'].map((snapshotId) => ({ snapshotId, parts }));
+    const deleted: unknown[] = [];
+    const pruner = new SnapshotPruner({
+      archive: { giveUp: (...part: unknown[]) => deleted.push(part) },
+      policy: { keep: 1 },
+      records: () => records,
+      blockedCopies: () => [{ group: 2, missingBytes }],
+      isUploading: () => false,
+      observer: { changed: () => undefined },
+    } as unknown as SnapshotPrunerOptions);
+
+    await pruner.deleteBlockingParts();
+    expect(deleted).toEqual(expected);
+  },
+);

@@ -1,3 +1,4 @@
+import type { GroupId } from '#contracts';
 import type { Clock, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
@@ -10,6 +11,7 @@ import {
   type SnapshotRetention,
   snapshotsBeyondShare,
   snapshotsToFree,
+  yieldsToFullDisk,
 } from './snapshot-retention';
 
 export interface SnapshotPrunerOptions {
@@ -23,6 +25,8 @@ export interface SnapshotPrunerOptions {
   /** Whether a backup needs the snapshot to complete an upload. */
   readonly isUploading: (record: SnapshotRecord) => boolean;
   readonly isVerifying: (record: SnapshotRecord) => boolean;
+  /** Returns the groups whose state was deleted to make room, and whose new copy still doesn't fit. */
+  readonly blockedCopies: () => readonly { readonly group: GroupId; readonly missingBytes: number }[];
   readonly observer: Pick<SnapshotObserver, 'changed' | 'warning'>;
 }
 
@@ -54,6 +58,7 @@ export class SnapshotPruner {
     this.isPruning = true;
     void this.deleteExpired()
       .then(() => this.deleteBeyondShare())
+      .then(() => this.deleteBlockingParts())
       .finally(() => (this.isPruning = false));
   }
 
@@ -70,6 +75,32 @@ export class SnapshotPruner {
     const expendable = expendableSnapshots(records(), isErasure ? KEEPS_REQUESTED : policy);
     const chosen = snapshotsToFree(expendable, (some) => archive.bytes(some), bytes);
     return this.delete(chosen, `${isErasure ? 'an erasure' : 'a new one'} needs its room`);
+  }
+
+  /**
+   * A checkpoint keeps the files of a deleted state, and no complete snapshot can replace it before that state is back. So
+   * even the last one loses that part. A state is only deleted while a quorum of other nodes has it.
+   */
+  async deleteBlockingParts(): Promise<void> {
+    const { archive, records, policy, blockedCopies, isUploading, observer } = this.options;
+    for (const { group, missingBytes } of blockedCopies()) {
+      const blocking = records()
+        .filter((record) => yieldsToFullDisk(record, policy) && !isUploading(record))
+        .flatMap(({ snapshotId, parts }) =>
+          parts.filter((part) => part.group === group).map(({ bytes }) => ({ snapshotId, bytes })),
+        );
+      // The checkpoints of a group share most of their files.
+      if (!blocking.some(({ bytes }) => bytes >= missingBytes)) continue;
+      try {
+        for (const { snapshotId } of blocking) {
+          await archive.giveUp(snapshotId, group);
+          const what = `deleted group ${group} from the snapshot ${snapshotId}: its replica needs the room`;
+          observer.changed(what, { snapshotId, group });
+        }
+      } catch (error) {
+        observer.warning('a part of a snapshot could not be deleted', error as Error);
+      }
+    }
   }
 
   private async deleteBeyondShare(): Promise<void> {
