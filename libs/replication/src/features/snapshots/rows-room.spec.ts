@@ -17,7 +17,7 @@ async function roomWith({ freeBytes, estimatedBytes }: { freeBytes: number; esti
   return { room, reserved: () => disk.status().reservedBytes };
 }
 
-test('parts only add what the estimate lacks, and the room shrinks as they are written', async () => {
+test('parts only add the bytes beyond the estimate, and the room shrinks as they are written', async () => {
   const { room, reserved } = await roomWith({ freeBytes: 1_000, estimatedBytes: 100 });
   await room.expect(80);
   expect(reserved()).toBe(100);

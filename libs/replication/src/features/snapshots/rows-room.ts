@@ -2,7 +2,7 @@ import type { Reservation } from '../../disk/disk-account';
 
 /**
  * The room for the files of rows of one snapshot. It begins with an estimate, which is made before the groups name the
- * snapshot. A state may grow until then, or only arrive on this node, so each part adds what the estimate lacks.
+ * snapshot. A state may grow until then, or only arrive on this node, so each part reserves its missing bytes.
  */
 export class RowsRoom {
   /** Each reservation covers the written bytes from `fromBytes` on. */

@@ -56,7 +56,7 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Responds with the replica's own position, and starts to fetch the offered snapshot. The leader may not know that
+   * Responds with the replica's own position, and starts to fetch the offered snapshot. The leader may lack that
    * position, for example after a repair has installed a newer state. It then continues from its log, which ends the fetch.
    */
   offer(replica: Replica, message: Message): void {
