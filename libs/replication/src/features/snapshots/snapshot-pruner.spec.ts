@@ -45,7 +45,7 @@ test.each([
     const deleted: unknown[] = [];
     const pruner = new SnapshotPruner({
       archive: { giveUp: (...part: unknown[]) => deleted.push(part) },
-      policy: { keep: 1 },
+      policy: { keep: 1, keepRequested: 1 },
       records: () => records,
       blockedCopies: () => [{ group: 2, missingBytes }],
       isUploading: () => false,

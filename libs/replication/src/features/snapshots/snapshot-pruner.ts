@@ -7,11 +7,11 @@ import { isReliable, isVerified } from './snapshot-gaps';
 import {
   expendableSnapshots,
   expiredSnapshots,
+  kindOf,
   needsSuccessor,
   type SnapshotRetention,
   snapshotsBeyondShare,
   snapshotsToFree,
-  yieldsToFullDisk,
 } from './snapshot-retention';
 
 export interface SnapshotPrunerOptions {
@@ -79,13 +79,13 @@ export class SnapshotPruner {
 
   /**
    * A checkpoint keeps the files of a deleted state, and no complete snapshot can replace it before that state is back. So
-   * even the last one loses that part. A state is only deleted while a quorum of other nodes has it.
+   * even the last one loses that part, unless it was requested. A state is only deleted while a quorum of other nodes has it.
    */
   async deleteBlockingParts(): Promise<void> {
-    const { archive, records, policy, blockedCopies, isUploading, observer } = this.options;
+    const { archive, records, blockedCopies, isUploading, observer } = this.options;
     for (const { group, missingBytes } of blockedCopies()) {
       const blocking = records()
-        .filter((record) => yieldsToFullDisk(record, policy) && !isUploading(record))
+        .filter((record) => kindOf(record) !== 'snap' && !isUploading(record))
         .flatMap(({ snapshotId, parts }) =>
           parts.filter((part) => part.group === group).map(({ bytes }) => ({ snapshotId, bytes })),
         );
