@@ -208,6 +208,10 @@ export interface StateStores {
   groups(): Promise<readonly GroupId[]>;
   /** Deletes a closed replica's data from the disk. */
   destroy(group: GroupId): Promise<void>;
+  /** Like {@link destroy}, but leaves a mark until the group has a state again. Works on a full disk. */
+  deleteForRoom(group: GroupId): Promise<void>;
+  /** Whether the group has the mark of {@link deleteForRoom}. A state that is missing without it was lost. */
+  wasDeletedForRoom(group: GroupId): Promise<boolean>;
 }
 
 /** Times in milliseconds: `wallMs` counts from 1970 and may jump, `monotonicMs` never goes back. */

@@ -1,10 +1,13 @@
-import { open, readFile, rename, unlink } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { open, readFile, rename, rm, unlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { StateCorruption, UncertainInstall } from '#replication';
 
 /** Version of the folder layout and of the pointer file. */
 export const FOLDER_FORMAT_VERSION = 1;
 const POINTER_FILE = 'CURRENT';
+/** The pointer's name while the state is deleted to make room. A rename needs no free space. */
+const DELETED_FILE = 'DELETED';
 const POINTER_PATTERN = /^agentstate-state (\d+)\ngeneration (\d+)\n$/;
 
 /** Returns the generation that a group's pointer file names; `undefined` without a pointer file. */
@@ -41,6 +44,18 @@ export async function writePointer(groupFolder: string, generation: number): Pro
   await syncFolder(groupFolder).catch((error: unknown) => {
     throw new UncertainInstall(groupFolder, error);
   });
+  // A mark beside a pointer has no meaning, so a failure does no harm.
+  await rm(join(groupFolder, DELETED_FILE), { force: true }).catch(() => undefined);
+}
+
+/** Turns the pointer into the mark of a deleted state, so that no generation is current. */
+export async function markDeleted(groupFolder: string): Promise<void> {
+  await rename(join(groupFolder, POINTER_FILE), join(groupFolder, DELETED_FILE));
+  await syncFolder(groupFolder);
+}
+
+export function isMarkedDeleted(groupFolder: string): boolean {
+  return existsSync(join(groupFolder, DELETED_FILE)) && !existsSync(join(groupFolder, POINTER_FILE));
 }
 
 /** Removes the pointer, so that no generation is current. */

@@ -144,6 +144,22 @@ describe('generations', () => {
     expect(await value()).toBe('old');
   });
 
+  it('that were deleted for room leave a mark until the next one is installed', async () => {
+    await (await start('old')).close();
+    expect(await stores.wasDeletedForRoom(GROUP)).toBe(false);
+    await stores.deleteForRoom(GROUP);
+    expect(folders()).toEqual(['DELETED']);
+    await (await stores.begin(GROUP)).store.close();
+    expect(await stores.wasDeletedForRoom(GROUP)).toBe(true);
+    await stores.removeUnfinished(GROUP);
+    expect(folders()).toEqual(['DELETED']);
+    const next = await stores.begin(GROUP);
+    await next.install();
+    await next.store.close();
+    expect(folders()).toEqual(['1', 'CURRENT']);
+    expect(await stores.wasDeletedForRoom(GROUP)).toBe(false);
+  });
+
   it('cannot be opened twice at the same time', async () => {
     const store = await start('old');
     await expect(stores.open(GROUP)).rejects.toThrow(StateStoreFailure);

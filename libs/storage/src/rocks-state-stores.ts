@@ -12,7 +12,14 @@ import {
 import type { StateReader } from '#state-machine';
 import { BufferedStateStore } from './buffered-state-store';
 import type { DiskSpace } from './deletion-compaction';
-import { readPointer, removePointer, syncFolder, writePointer } from './generation-pointer';
+import {
+  isMarkedDeleted,
+  markDeleted,
+  readPointer,
+  removePointer,
+  syncFolder,
+  writePointer,
+} from './generation-pointer';
 import { PackedStateStore } from './packed-state-store';
 import { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';
 import { limitCache, RocksStateStore } from './rocks-state-store';
@@ -157,6 +164,7 @@ export class RocksStateStores implements StateStores {
   /** Deletes nothing if the pointer is corrupt, because any generation may then be the current one. */
   async removeUnfinished(group: GroupId): Promise<void> {
     const groupFolder = await this.makeGroupFolder(group);
+    if (isMarkedDeleted(groupFolder)) return removeGenerationsBut(groupFolder, undefined);
     const current = await readPointer(groupFolder).catch(() => undefined);
     if (current !== undefined && (await generationsIn(groupFolder)).includes(current))
       await removeGenerationsBut(groupFolder, current);
@@ -170,6 +178,16 @@ export class RocksStateStores implements StateStores {
     if (existsSync(groupFolder)) await removeGenerationsBut(groupFolder, undefined);
     await rm(groupFolder, { recursive: true, force: true });
     await syncFolder(this.folder);
+  }
+
+  async deleteForRoom(group: GroupId): Promise<void> {
+    const groupFolder = join(this.folder, String(group));
+    await markDeleted(groupFolder);
+    await removeGenerationsBut(groupFolder, undefined);
+  }
+
+  wasDeletedForRoom(group: GroupId): Promise<boolean> {
+    return Promise.resolve(isMarkedDeleted(join(this.folder, String(group))));
   }
 
   /** Returns the groups with a state on this node's disk. */

@@ -163,6 +163,7 @@ export class MemoryStateStores implements StateStores {
   /** For each group, the next state that is being built, or the replaced one until it is cleaned up. */
   private readonly spares = new Map<GroupId, SimulatedStateDisk>();
   private readonly opened = new Map<GroupId, MemoryStateStore>();
+  private readonly deletedForRoom = new Set<GroupId>();
 
   constructor(private readonly admit = UNLIMITED) {}
 
@@ -222,6 +223,16 @@ export class MemoryStateStores implements StateStores {
     this.disks.delete(group);
     this.spares.delete(group);
     this.opened.delete(group);
+    this.deletedForRoom.delete(group);
+  }
+
+  async deleteForRoom(group: GroupId): Promise<void> {
+    await this.destroy(group);
+    this.deletedForRoom.add(group);
+  }
+
+  wasDeletedForRoom(group: GroupId): Promise<boolean> {
+    return Promise.resolve(this.deletedForRoom.has(group) && !this.disks.has(group));
   }
 
   /** Rejects if the store is open. A real store locks its folder until it is closed. */

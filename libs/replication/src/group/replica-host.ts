@@ -11,7 +11,7 @@ import { LostEntries } from '#raft';
 import { readApplied } from '#state-machine';
 import { moved } from '../errors';
 import { alignLog, bootstrapReplica } from './bootstrap';
-import type { DamagedGroups, StateDeleted } from './damaged-groups';
+import { type DamagedGroups, StateDeleted } from './damaged-groups';
 import type { Driver } from './driver';
 import type { LostEntriesGuard } from './lost-entries';
 import type { LogStore, NextGeneration, StateStore, StateStores } from '../ports';
@@ -124,11 +124,19 @@ export class ReplicaHost {
       const replica = driver.get(group);
       const detached = replica && this.detach(replica);
       await replica?.store.close();
-      await stores.destroy(group);
+      await stores.deleteForRoom(group);
       await detached;
     } finally {
       building.delete(group);
     }
+  }
+
+  /** Distinguishes a state that an earlier process has deleted from a corrupt one. A complete log rebuilds either. */
+  async recognizeDeleted(group: GroupId): Promise<void> {
+    const { log, stores, damaged } = this.options;
+    const isLogComplete = (log.state(group)?.floorIndex ?? 0) === 0;
+    if (!isLogComplete && (await stores.wasDeletedForRoom(group)))
+      damaged.set(group, new StateDeleted('the state was deleted to make room on the disk'));
   }
 
   /** Continues the log of a damaged group with an intact state, as after a restart. */

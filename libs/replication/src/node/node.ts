@@ -151,7 +151,7 @@ export class Node {
   /** A node of a cluster starts without a corrupt state, and gets another node's copy. */
   private async openStored(group: GroupId): Promise<void> {
     const { host, identity, damaged } = this.context;
-    await this.operations.partialCopies.recognizeDeleted(group);
+    await host.recognizeDeleted(group);
     if (damaged.get(group) instanceof StateDeleted) return;
     await (hasOtherNodes(identity) ? host.openUnlessCorrupt(group) : host.open(group));
   }

@@ -45,6 +45,21 @@ test('an outdated replica deletes its state if its new copy only fits without it
   await cluster.until('catch-up', () => (cluster.status(follower)?.applied ?? 0) >= applied);
 }, 60_000);
 
+test('a deleted state does not count as corrupt after a crash', async () => {
+  const cluster = await filledCluster();
+  const follower = await outdatedFollower(cluster);
+  const { applied } = cluster.status(cluster.leader!)!;
+  const damage = () => follower.node?.damage()[0];
+  leaveFree(follower, (OBJECTS * OBJECT_BYTES) / 2);
+  follower.boot();
+  await cluster.until('deletion', () => damage()?.what.includes('copying it from') === true);
+  follower.crash(false);
+  follower.boot();
+  await cluster.until('start', () => damage() !== undefined);
+  expect(damage()).toMatchObject({ isDeleted: true });
+  await cluster.until('catch-up', () => (cluster.status(follower)?.applied ?? 0) >= applied);
+}, 60_000);
+
 test('the new copy continues from the log, although the group has changed since it was made', async () => {
   const cluster = await filledCluster();
   const follower = await outdatedFollower(cluster);

@@ -502,6 +502,12 @@ export class SimHost {
           this.openStores.delete(group);
           return this.stores.destroy(group);
         }),
+      deleteForRoom: (group) =>
+        ifAlive(() => {
+          this.openStores.delete(group);
+          return this.stores.deleteForRoom(group);
+        }),
+      wasDeletedForRoom: (group) => ifAlive(() => this.stores.wasDeletedForRoom(group)),
     };
   }
 

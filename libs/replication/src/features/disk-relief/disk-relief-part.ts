@@ -4,7 +4,7 @@ import { PartialCopies } from './partial-copies';
 import { StateReopening } from './state-reopening';
 
 export interface DiskReliefPart extends NodePart {
-  readonly partialCopies: Pick<PartialCopies, 'deleteAtStart' | 'recognizeDeleted'>;
+  readonly partialCopies: Pick<PartialCopies, 'deleteAtStart'>;
 }
 
 /** Deletes incomplete copies from a full disk, and reopens the states that it has stopped. */

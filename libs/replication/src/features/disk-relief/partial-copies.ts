@@ -1,7 +1,6 @@
 import { decodeCommand } from '#codec';
 import { EntryKind, type GroupId, type LogEntry, META_GROUP } from '#contracts';
 import { readApplied, readNamespace, scanOwnerships, type StateReader } from '#state-machine';
-import { isOnlyTarget } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import { StateDeleted } from '../../group/damaged-groups';
 import { entriesFrom } from '../../group/stall';
@@ -29,14 +28,6 @@ export class PartialCopies {
     if (!this.isDiskFull) return;
     for (const group of log.groups())
       if (await this.inspect(group, (state) => this.isPartialCopy(group, state))) await this.delete(group);
-  }
-
-  /** Distinguishes a state that an earlier process has deleted from a corrupt one. Needs the documents. */
-  async recognizeDeleted(group: GroupId): Promise<void> {
-    const { directory, damaged, log } = this.context;
-    if (!isOnlyTarget(group, directory) || (log.state(group)?.floorIndex ?? 0) === 0) return;
-    const isEmpty = await this.inspect(group, (state) => readApplied(state).appliedIndex === 0);
-    if (isEmpty) damaged.set(group, new StateDeleted(REASON));
   }
 
   tick(): void {
