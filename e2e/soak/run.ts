@@ -146,7 +146,7 @@ async function soak(
 async function main(): Promise<{ readonly isPassed: boolean; readonly remark: string }> {
   let volumes: Volumes | undefined;
   try {
-    if (settings.volumes) volumes = new Volumes(await scratch.folder(), NODES);
+    if (settings.volumes) volumes = new Volumes(await scratch.folder(), NODES, settings.minutes);
     const packages = await Promise.race([installPackages(scratch), interrupted]);
     const backups = await scratch.folder();
     const environment = nodeEnvironment(settings, backups);

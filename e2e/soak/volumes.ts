@@ -5,7 +5,9 @@ import type { Gauge } from './gauge';
 import { type Load, pause } from './workloads';
 
 /** The documents of the tenants take 275 MiB, and the other data, the log and the spare file at least 110 MiB. */
-const VOLUME_MIB = 750;
+const FIRST_VOLUME_MIB = 750;
+/** Idempotency records last for a day. They add 1 MiB to the state in each minute, and as much to its copies and the margin. */
+const GROWTH_MIB_PER_MINUTE = 2;
 const LEAST_FULL_PERCENT = 50;
 const SAMPLE_PAUSE_MS = 1_000;
 
@@ -21,9 +23,11 @@ export class Volumes {
   constructor(
     private readonly parent: string,
     private readonly nodes: readonly string[],
+    minutes: number,
   ) {
+    const bytes = (FIRST_VOLUME_MIB + GROWTH_MIB_PER_MINUTE * minutes) * 2 ** 20;
     try {
-      for (const node of nodes) this.unmounts.push(mountVolume(this.folderOf(node), VOLUME_MIB * 2 ** 20));
+      for (const node of nodes) this.unmounts.push(mountVolume(this.folderOf(node), bytes));
     } catch (cause) {
       this.unmount();
       if (!(cause instanceof CannotMount)) throw cause;
