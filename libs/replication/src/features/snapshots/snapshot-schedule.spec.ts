@@ -10,12 +10,18 @@ const FIRST_AFTER_MS = 600_000;
 /** Goal: snapshots are taken at their interval, by one node, and not too often. Method: steps in simulated time. */
 class Scheduled {
   readonly clock = new SimClock();
-  readonly records: { snapshotId: string; createdMs: number; parts: { revision?: number }[] }[] = [];
+  readonly records: {
+    snapshotId: string;
+    createdMs: number;
+    parts: { revision?: number }[];
+    missing?: number[];
+  }[] = [];
   readonly errors: Error[] = [];
   isResponsible = true;
   hasChanged = true;
   outgrown = 0;
   isAwaited = false;
+  haveRecovered = false;
   scrubbings = ['first'];
   taken = 0;
   failure: Error | undefined;
@@ -32,7 +38,7 @@ class Scheduled {
       logOutgrown: () => this.outgrown,
       wouldFreeDisk: () => false,
       lacksRoom: () => false,
-      haveRecovered: () => Promise.resolve(false),
+      haveRecovered: () => Promise.resolve(this.haveRecovered),
       scrubbings: () => this.scrubbings,
       isAwaited: () => Promise.resolve(this.isAwaited),
       isResponsible: () => this.isResponsible,
@@ -69,6 +75,22 @@ test('the first is taken after ten minutes, and the next an interval after the n
   expect(scheduled.taken).toBe(1);
   await scheduled.pass(STEP_MS);
   expect(scheduled.taken).toBe(2);
+});
+
+test.each([
+  ['one', 'has not', 1],
+  ['none', 'has', 0],
+])('after a recovery, another node takes %s if the responsible one %s taken one', async (_, __, expected) => {
+  const scheduled = new Scheduled();
+  scheduled.isResponsible = false;
+  scheduled.records.push({ snapshotId: 'auto-0', createdMs: 0, parts: [], missing: [1] });
+  await scheduled.pass(FIRST_AFTER_MS);
+  scheduled.haveRecovered = true;
+  await scheduled.pass(20_000);
+  expect(scheduled.taken).toBe(0);
+  if (expected === 0) scheduled.records.push({ snapshotId: 'auto-1', createdMs: 0, parts: [] });
+  await scheduled.pass(FIRST_AFTER_MS);
+  expect(scheduled.taken).toBe(expected);
 });
 
 test('an idle cluster takes no snapshot', async () => {

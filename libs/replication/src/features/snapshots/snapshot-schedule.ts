@@ -42,6 +42,8 @@ const AGAIN_MS = 60_000;
 const ROOM_AGAIN_MS = 2_000;
 /** Time between two checks whether the groups of an incomplete snapshot have recovered. */
 const RECOVERY_CHECK_MS = 10_000;
+/** Time after a recovery in which the other nodes leave the next snapshot to the responsible one. */
+const OTHERS_RECOVERY_MS = 30_000;
 
 /** Minimum time between two snapshots that release something: the log and old snapshots are removed after a delay. */
 const RELEASE_MS = 60_000;
@@ -70,6 +72,8 @@ export class SnapshotSchedule {
   private nextRecoveryMs = 0;
   /** Doubles while the snapshots after a recovery are incomplete again. */
   private recoveryPauseMs = RELEASE_MS;
+  /** The incomplete snapshot for which the responsible node has had its turn. */
+  private deferredId: string | undefined;
   /** The time since which the newest snapshot can't be rolled forward. */
   private rewrittenMs = Infinity;
   /** The newest snapshot, and the monotonic time since which it is the newest. */
@@ -133,12 +137,18 @@ export class SnapshotSchedule {
       this.recoveryPauseMs = RELEASE_MS;
       return;
     }
-    if (intervalMs === 0 || !isResponsible() || clock.monotonicMs() < this.nextRecoveryMs) return;
+    if (intervalMs === 0 || clock.monotonicMs() < this.nextRecoveryMs) return;
     this.nextRecoveryMs = clock.monotonicMs() + RECOVERY_CHECK_MS;
     if (!(await haveRecovered(gapsOf(newest)))) return;
+    // The responsible node goes first, but it takes no snapshot if its own is complete.
+    if (!isResponsible() && this.deferredId !== newest.snapshotId) {
+      this.deferredId = newest.snapshotId;
+      this.nextRecoveryMs = clock.monotonicMs() + OTHERS_RECOVERY_MS;
+      return;
+    }
     this.nextRecoveryMs = clock.monotonicMs() + this.recoveryPauseMs;
     this.recoveryPauseMs *= 2;
-    await take('auto');
+    await take(isResponsible() ? 'auto' : 'base');
   }
 
   private async isDueToErasure(): Promise<boolean> {
