@@ -34,25 +34,38 @@ test('SNAPSHOT_KEEP spares the last snapshot that another shard has verified', a
   expect(records.map(({ snapshotId }) => snapshotId)).toEqual(['auto-2']);
 });
 
-test.each([
-  ['loses', 100, [['auto-1', 2]]],
-  ['keeps', 101, []],
-])(
-  'the last scheduled snapshot %s a deleted state of 100 bytes if its copy lacks %d',
-  async (_, missingBytes, expected) => {
-    const parts = [1, 2].map((group) => ({ group, bytes: 100, digest: 'known' }));
-    const records = ['auto-1', 'snap-2'].map((snapshotId) => ({ snapshotId, parts }));
-    const deleted: unknown[] = [];
-    const pruner = new SnapshotPruner({
-      archive: { giveUp: (...part: unknown[]) => deleted.push(part) },
-      policy: { keep: 1, keepRequested: 1 },
-      records: () => records,
-      blockedCopies: () => [{ group: 2, missingBytes }],
-      isUploading: () => false,
-      observer: { changed: () => undefined },
-    } as unknown as SnapshotPrunerOptions);
+/** Group 2 has a deleted state of 100 bytes. The files of these snapshots are shared, so only deleting all frees them. */
+async function blockedBy(snapshotIds: readonly string[], missingBytes: number) {
+  const parts = [1, 2].map((group) => ({ group, bytes: 100, digest: 'known' }));
+  const deleted: unknown[] = [];
+  const warnings: string[] = [];
+  const pruner = new SnapshotPruner({
+    archive: {
+      giveUp: (...part: unknown[]) => deleted.push(part),
+      bytes: (some: SnapshotRecord[]) =>
+        some.length === snapshotIds.length ? 100 * some[0]!.parts.length : 0,
+    },
+    records: () => snapshotIds.map((snapshotId) => ({ snapshotId, parts })),
+    blockedCopies: () => [{ group: 2, missingBytes }],
+    isUploading: () => false,
+    observer: {
+      changed: () => undefined,
+      warning: (_: string, { message }: Error) => warnings.push(message),
+    },
+  } as unknown as SnapshotPrunerOptions);
+  await pruner.deleteBlockingParts();
+  if (deleted.length === 0) await pruner.deleteBlockingParts();
+  return { deleted, warnings };
+}
 
-    await pruner.deleteBlockingParts();
-    expect(deleted).toEqual(expected);
-  },
-);
+test('the last scheduled snapshot loses a deleted state only if the new copy then fits', async () => {
+  expect(await blockedBy(['auto-1'], 100)).toEqual({ deleted: [['auto-1', 2]], warnings: [] });
+  expect(await blockedBy(['auto-1'], 101)).toEqual({ deleted: [], warnings: [] });
+});
+
+test('if a requested snapshot has the same files, none loses them, and one warning names it', async () => {
+  expect(await blockedBy(['auto-1', 'snap-2'], 100)).toEqual({
+    deleted: [],
+    warnings: ['the requested snapshot snap-2 keeps the old files of group 2'],
+  });
+});

@@ -38,6 +38,7 @@ const KEEPS_REQUESTED: SnapshotRetention = { keep: 0 };
 export class SnapshotPruner {
   private isPruning = false;
   private nextMeasureMs = 0;
+  private readonly reported = new Set<string>();
 
   constructor(private readonly options: SnapshotPrunerOptions) {}
 
@@ -84,13 +85,14 @@ export class SnapshotPruner {
   async deleteBlockingParts(): Promise<void> {
     const { archive, records, blockedCopies, isUploading, observer } = this.options;
     for (const { group, missingBytes } of blockedCopies()) {
-      const blocking = records()
-        .filter((record) => kindOf(record) !== 'snap' && !isUploading(record))
-        .flatMap(({ snapshotId, parts }) =>
-          parts.filter((part) => part.group === group).map(({ bytes }) => ({ snapshotId, bytes })),
-        );
-      // The checkpoints of a group share most of their files.
-      if (!blocking.some(({ bytes }) => bytes >= missingBytes)) continue;
+      const holding = records()
+        .map((record) => ({ ...record, parts: record.parts.filter((part) => part.group === group) }))
+        .filter((record) => record.parts.length > 0 && !isUploading(record));
+      const blocking = holding.filter((record) => kindOf(record) !== 'snap');
+      if (archive.bytes(blocking) < missingBytes) {
+        if (archive.bytes(holding) >= missingBytes) this.reportSpared(group, holding);
+        continue;
+      }
       try {
         for (const { snapshotId } of blocking) {
           await archive.giveUp(snapshotId, group);
@@ -100,6 +102,18 @@ export class SnapshotPruner {
       } catch (error) {
         observer.warning('a part of a snapshot could not be deleted', error as Error);
       }
+    }
+  }
+
+  private reportSpared(group: GroupId, holding: readonly SnapshotRecord[]): void {
+    for (const { snapshotId } of holding.filter((record) => kindOf(record) === 'snap')) {
+      const reason = `the requested snapshot ${snapshotId} keeps the old files of group ${group}`;
+      if (this.reported.has(reason)) continue;
+      this.reported.add(reason);
+      this.options.observer.warning(
+        'a replica has no room; enlarge the disk, or replace the node',
+        new Error(reason),
+      );
     }
   }
 
