@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
-import { META_GROUP } from '#contracts';
+import { type GroupId, META_GROUP } from '#contracts';
 import {
   describeShortage,
   nodeOf,
@@ -66,15 +66,23 @@ export class Resharding implements OnApplicationBootstrap {
   private async isDone(): Promise<boolean> {
     const { shards, config } = this;
     const misplaced = await shards.each(async (shard) => {
-      const { groups } = await shards.call(shard, 'manifest');
-      return groups.filter(({ group }) => group !== META_GROUP && shardFor(group, config.shards) !== shard);
+      const { groups, closedGroups } = await shards.call(shard, 'manifest');
+      const mustMove = (group: GroupId): boolean =>
+        group !== META_GROUP && shardFor(group, config.shards) !== shard;
+      return {
+        open: groups.map(({ group }) => group).filter(mustMove),
+        closed: closedGroups.filter(mustMove),
+      };
     });
-    const left = misplaced.flat().length;
+    const closed = misplaced.flatMap((one) => one.closed).length;
+    const left = closed + misplaced.flatMap((one) => one.open).length;
     this.hasMovedGroups ||= left > 0;
     if (left === 0 && misplaced.length === config.shards) return true;
     const shortage = left > 0 ? await this.shortage() : undefined;
     // The groups are still served by their old shards, and the wait may be long.
     if (shortage !== undefined) this.show(true, shortage);
+    // A damaged group has a check of its own.
+    else if (closed > 0 && closed === left) this.show(true, 'waiting for a repair');
     // An unready node would block a rolling upgrade.
     else if (misplaced.length === 1 && (await this.isUpgrading()))
       this.show(true, 'waiting until all nodes are upgraded');

@@ -127,6 +127,7 @@ export class WholeNode {
     return {
       clusterId: all[0]?.clusterId ?? '',
       segments: all.flatMap(({ segments }) => segments),
+      closedGroups: all.flatMap(({ closedGroups }) => closedGroups),
       groups: all.flatMap(({ groups }) => groups),
       snapshots: joinRecords(all.map(({ snapshots }) => snapshots)),
       bytes: { wal: total('wal'), state: total('state'), snapshots: total('snapshots') },

@@ -5,6 +5,7 @@ import { isNoRoom } from '../../disk/no-room';
 import { noLeader } from '../../errors';
 import type { Replica } from '../../group/replica';
 import { encodeBody } from '../../protocol/json-bodies';
+import type { NodeStatus } from '../../protocol/node-status';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { LentRoom } from './lent-room';
 import type { RoomMessage } from './room-messages';
@@ -24,7 +25,7 @@ export class MemberRooms {
   private readonly refusals = new Map<string, { readonly error: StateError; readonly untilMs: number }>();
 
   constructor(
-    private readonly context: Pick<NodeContext, 'member' | 'network' | 'directory' | 'clock'>,
+    private readonly context: Pick<NodeContext, 'member' | 'network' | 'directory' | 'clock' | 'gather'>,
     private readonly own: LentRoom,
   ) {}
 
@@ -48,6 +49,11 @@ export class MemberRooms {
     // A member with the same name is the one that this member replaces.
     const isOtherShard = (other: string): boolean => other !== name && nodeOf(other) === nodeOf(name);
     const isOnNode = [...configuration.voters, ...configuration.learners].map(nameOf).some(isOtherShard);
+    // The repair in the other shard would take the room that this check finds.
+    const isRepairing = (status: NodeStatus): boolean =>
+      isOtherShard(nameOf(status.member)) &&
+      status.damaged?.some((one) => one.group === group && !one.hasIntactState) === true;
+    if (isOnNode && (await this.context.gather()).some(isRepairing)) return false;
     try {
       await this.ask(member, { action: 'join', work: isOnNode ? 'shards' : 'catch_up', group });
       return true;

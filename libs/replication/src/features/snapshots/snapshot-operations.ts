@@ -7,6 +7,8 @@ export interface NodeManifest {
   readonly clusterId: string;
   readonly segments: readonly LogSegment[];
   readonly groups: readonly HeldGroup[];
+  /** The groups whose replica is closed for its repair. They are not in `groups`. */
+  readonly closedGroups: readonly GroupId[];
   readonly snapshots: readonly SnapshotRecord[];
   readonly bytes: { readonly wal: number; readonly state: number; readonly snapshots: number };
 }

@@ -129,7 +129,7 @@ export class SnapshotService implements SnapshotOperations {
   }
 
   manifest(): Promise<NodeManifest> {
-    const { clusterId, log, archive, driver, snapshots } = this.options;
+    const { clusterId, log, archive, driver, damaged, snapshots } = this.options;
     const replicas = [...driver.all()];
     let stateBytes = 0;
     for (const { store } of replicas) stateBytes += store.bytes();
@@ -137,6 +137,7 @@ export class SnapshotService implements SnapshotOperations {
       clusterId,
       segments: log.segments(),
       groups: replicas.map((replica) => this.held(replica)),
+      closedGroups: [...damaged.keys()].filter((group) => driver.get(group) === undefined),
       snapshots: snapshots.records(),
       bytes: { wal: log.stats().bytes, state: stateBytes, snapshots: archive.bytes() },
     });
