@@ -78,6 +78,10 @@ function* committedEntries(
 ): Generator<LogEntry, void> {
   const state = log.groups.get(group);
   if (state === undefined) return;
+  if (state.floorIndex > 0 && applied === 0)
+    throw new CommandFailure(
+      `the state of group ${group} is missing: it was lost, or deleted to make room. Start the node so that it gets a new copy, or dump another node.`,
+    );
   if (state.floorIndex > applied)
     throw new CommandFailure(
       `the state of group ${group} is corrupt: it ends at entry ${applied}, but its log begins after ${state.floorIndex}.`,

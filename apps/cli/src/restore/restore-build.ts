@@ -242,7 +242,7 @@ async function rollAll(
 
 function truncatedGroup(group: GroupId, snapshotId: string): CommandFailure {
   return new CommandFailure(
-    `group ${group} was created after the snapshot ${snapshotId}, and the log no longer has its first entries. Restore a later snapshot, or an earlier time.`,
+    `the snapshot ${snapshotId} lacks group ${group}, and the log no longer has that group's first entries. Restore a later snapshot, an earlier time, or another node's data.`,
   );
 }
 

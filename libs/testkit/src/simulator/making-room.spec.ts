@@ -53,6 +53,7 @@ test('a deleted state does not count as corrupt after a crash', async () => {
   leaveFree(follower, (OBJECTS * OBJECT_BYTES) / 2);
   follower.boot();
   await cluster.until('deletion', () => damage()?.what.includes('copying it from') === true);
+  expect(damage()!.what).not.toContain('Check the disk');
   follower.crash(false);
   follower.boot();
   await cluster.until('start', () => damage() !== undefined);

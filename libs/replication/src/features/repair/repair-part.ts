@@ -57,15 +57,17 @@ export function repairPart(
       return { group, what: 'disk full: opening the state again', hasIntactState: false };
     const source = states.sources.get(group);
     const shortage = shortagesOf(context).find((one) => one.group === group)?.what;
+    const isDeleted = error instanceof StateDeleted;
+    const advice = isDeleted ? '' : '. Check the disk of this node';
     const next =
       source === undefined
         ? `no intact copy is reachable. Start the other members of the group, or restore it; ${MANUAL}`
-        : `copying it from ${directory.nodes.get(source)?.name ?? 'another node'}. Check the disk of this node`;
+        : `copying it from ${directory.nodes.get(source)?.name ?? 'another node'}${advice}`;
     return {
       group,
       what: `damaged: ${problemOf(group, error)}; ${shortage ?? next}`,
       hasIntactState: false,
-      isDeleted: error instanceof StateDeleted || undefined,
+      isDeleted: isDeleted || undefined,
     };
   };
   const damage = (): readonly GroupDamage[] => [
