@@ -216,6 +216,8 @@ describe('a collection', () => {
   const putKept = (step: number) =>
     kept.forEach((number) => put(`kept-${number}`, { step, text: textOf(number) }));
   const isCollected = () => store.files.bytes === kept.length * MEMBER_BYTES;
+  /** The collector runs on a timer of its own, so a test resumes it only after it has installed its spies. */
+  const resumeCollector = () => (store['collector'].isPaused = false);
 
   /** Leaves one file. Half of it is dead, and the first version of each other piece is deleted. */
   beforeEach(async () => {
@@ -231,10 +233,10 @@ describe('a collection', () => {
     for (const step of numbers(2, 8)) putKept(step);
     await applyAndMove();
     expect(store.files.sizes.size).toBe(1);
-    store['collector'].isPaused = false;
   });
 
   test('counts and copies a shared piece once, although its rows move in several batches', async () => {
+    resumeCollector();
     await until(isCollected);
     expectSameRows();
   });
@@ -256,6 +258,7 @@ describe('a collection', () => {
         await pass();
       }),
     );
+    resumeCollector();
     await until(isCollected);
     expectSameRows();
   });
@@ -265,14 +268,15 @@ describe('a collection', () => {
     const { files } = store;
     const crashed = join(root, 'crashed');
     const original = files[method].bind(files) as (argument: unknown) => Promise<never>;
-    await new Promise<void>((resolve) => {
-      jest.spyOn(files, method).mockImplementationOnce(async (argument: unknown) => {
-        const result = await original(argument);
-        cpSync(files.folder, crashed, { recursive: true });
-        resolve();
-        return result;
-      });
+    const spy = jest.spyOn(files, method).mockImplementationOnce(async (argument: unknown) => {
+      const result = await original(argument);
+      cpSync(files.folder, crashed, { recursive: true });
+      return result;
     });
+    resumeCollector();
+    await until(() => spy.mock.results.length > 0);
+    // The collector drops errors, so a failure in the spy only shows here.
+    await spy.mock.results[0]!.value;
     await store.close();
     rmSync(files.folder, { recursive: true });
     renameSync(crashed, files.folder);
