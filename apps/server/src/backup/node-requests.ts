@@ -9,6 +9,8 @@ import type { BackupContext, Uploader } from './uploader';
 /** A target that fails for longer must not hold up an erasure, a move or the trimming of the log. */
 const PATIENCE_MS = 30_000;
 const RETRY_MS = 1_000;
+/** The age at which the alert AgentStateBackupOld fires. */
+const CURRENT_MS = 75 * 60_000;
 
 /** Work that the node requests repeatedly until it has a result. */
 interface Job<Result> {
@@ -28,9 +30,14 @@ export class NodeRequests implements BackupPort {
     return this.resultOf(this.saves, `${group}`, through, () => this.save(group, through)) ?? 'waiting';
   }
 
-  async tryToSaveLog(group: GroupId, through: LogIndex): Promise<void> {
-    const attempt = this.upload(group, through).catch(this.options.failed);
-    await Promise.race([attempt, setTimeout(PATIENCE_MS, undefined, { ref: false })]);
+  async tryToSaveLog(group: GroupId, through: LogIndex): Promise<boolean> {
+    const attempt = this.upload(group, through).then(() => true, this.options.failed);
+    return (await Promise.race([attempt, setTimeout(PATIENCE_MS, false, { ref: false })])) === true;
+  }
+
+  isCurrent(group: GroupId): boolean {
+    const { uploader, engine } = this.options;
+    return engine.time.nowMs() - uploader.verifiedMs(group) < CURRENT_MS;
   }
 
   holdsPart(snapshotId: string, group: GroupId): boolean {

@@ -9,8 +9,12 @@ export class BackupLink implements BackupPort {
     return this.backups?.saveLog(group, through) ?? 'waiting';
   }
 
-  async tryToSaveLog(group: GroupId, through: LogIndex): Promise<void> {
-    await this.backups?.tryToSaveLog(group, through);
+  async tryToSaveLog(group: GroupId, through: LogIndex): Promise<boolean> {
+    return (await this.backups?.tryToSaveLog(group, through)) ?? false;
+  }
+
+  isCurrent(group: GroupId): boolean {
+    return this.backups?.isCurrent(group) ?? false;
   }
 
   holdsPart(snapshotId: string, group: GroupId): boolean {

@@ -7,8 +7,10 @@ export interface BackupPort {
    * target keeps failing; the caller then continues without them.
    */
   saveLog(group: GroupId, through: LogIndex): 'saved' | 'waiting' | 'lost';
-  /** One attempt of {@link saveLog}, for the trimming that an operator requests. Never rejects. */
-  tryToSaveLog(group: GroupId, through: LogIndex): Promise<void>;
+  /** One attempt of {@link saveLog}, for the trimming that an operator requests. Resolves with whether it has succeeded. */
+  tryToSaveLog(group: GroupId, through: LogIndex): Promise<boolean>;
+  /** Whether the target restores a group that this node uploads, to a moment of the last 75 minutes. */
+  isCurrent(group: GroupId): boolean;
   /** Whether a part must not be rewritten or deleted now: it is being uploaded, and the last upload has lost its part. */
   holdsPart(snapshotId: string, group: GroupId): boolean;
   /** Removes a namespace or all of a pattern from the group up to the entry `before`. Returns whether that is complete. */
