@@ -6,6 +6,7 @@ export { PART_FORMAT_VERSION, type PartTrailer } from './part-format';
 export { partName, storedName } from './part-names';
 export { checkpointPieces, type StoredPart } from './checkpoint-pieces';
 export { partAsFile } from './part-as-file';
+export { hasIntactBlocks } from './part-checksums';
 export { readPart, type ReadPartOptions } from './read-part';
 export { completed, type DiskDone, type SnapshotDisk, type SnapshotFile } from './snapshot-disk';
 export { nodeFolders, type FolderDisk } from './folder-disk';
