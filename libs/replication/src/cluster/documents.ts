@@ -23,6 +23,7 @@ export const META_NAMESPACES = {
   groups: 'admin://groups',
   namespaces: 'admin://namespaces',
   access: 'admin://access',
+  backups: 'admin://backups',
 } as const;
 
 /**

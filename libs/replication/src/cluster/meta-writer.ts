@@ -60,7 +60,7 @@ export class MetaWriter {
     await this.write({
       kind: 'write',
       ns: META_NAMESPACES.nodes,
-      operations: nodes.map((node) => document(String(node.member), nodeBody(node), versionOf(node))),
+      operations: nodes.map((node) => putDocument(String(node.member), nodeBody(node), versionOf(node))),
     });
   }
 
@@ -68,7 +68,7 @@ export class MetaWriter {
     await this.write({
       kind: 'write',
       ns: META_NAMESPACES.groups,
-      operations: groups.map((group) => document(String(group.group), groupBody(group), versionOf(group))),
+      operations: groups.map((group) => putDocument(String(group.group), groupBody(group), versionOf(group))),
     });
   }
 
@@ -125,7 +125,7 @@ export class MetaWriter {
   ): Promise<void> {
     await this.writeSettings([
       unchanged(PINS_MARK, pins),
-      document(REMOVALS_MARK, MARK_BODY, removals),
+      putDocument(REMOVALS_MARK, MARK_BODY, removals),
       putPattern(pattern),
     ]);
   }
@@ -147,17 +147,18 @@ export class MetaWriter {
   }
 }
 
-function document(id: string, bodyJson: string, version: CommitSeq | undefined): Operation {
+/** Creates a document, or replaces the one with this version. */
+export function putDocument(id: string, bodyJson: string, version: CommitSeq | undefined): Operation {
   const condition = version === undefined ? { ifNoneMatch: true } : { ifMatch: version };
   return { op: 'put', id, type: 'object', bodyJson, tags: {}, parents: [], ...condition };
 }
 
 function putNamespace(namespace: NamespaceDocument): Operation {
-  return document(namespace.ns, namespaceBody(namespace), versionOf(namespace));
+  return putDocument(namespace.ns, namespaceBody(namespace), versionOf(namespace));
 }
 
 function putPattern(pattern: PatternDocument): Operation {
-  return document(patternOf(pattern.prefix), patternBody(pattern), versionOf(pattern));
+  return putDocument(patternOf(pattern.prefix), patternBody(pattern), versionOf(pattern));
 }
 
 function putMark(id: string): Operation {

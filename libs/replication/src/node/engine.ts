@@ -14,6 +14,7 @@ import type { ClusterOperations } from '../cluster/cluster-operations';
 import type { ReadinessCheck } from '../cluster/node-part';
 import type { DiskAccount } from '../disk/disk-account';
 import type { AccessDocuments } from '../features/access/access-operations';
+import type { BackupHistories } from '../features/backup-histories/backup-histories-part';
 import type { RewindsPart } from '../features/rewinds/rewinds-part';
 import type { ForkOperations } from '../features/forks/fork-operations';
 import type { FollowedStream } from '../features/changes/watches';
@@ -105,6 +106,7 @@ export interface Engine {
   readonly pools: PoolOperations;
   readonly search: SearchOperations;
   readonly access: AccessDocuments;
+  readonly backupHistories: BackupHistories;
   readonly disk: Pick<DiskAccount, 'keptBytes' | 'refusalOfFile'>;
   readonly cluster: ClusterOperations;
   readonly forks: ForkOperations;

@@ -1,6 +1,10 @@
 import type { NodeContext } from '../cluster/node-context';
 import type { NodePart } from '../cluster/node-part';
 import { accessPart, type AccessPart } from '../features/access/access-part';
+import {
+  type BackupHistories,
+  backupHistoriesPart,
+} from '../features/backup-histories/backup-histories-part';
 import { balancePart } from '../features/balance/balance-part';
 import { type ChangesPart, changesPart } from '../features/changes/changes-part';
 import { claimsPart, type ClaimsPart } from '../features/claims/claims-part';
@@ -38,6 +42,7 @@ export interface Features {
   readonly operations: {
     readonly time: TimeOperations;
     readonly access: AccessPart['operations'];
+    readonly backupHistories: BackupHistories;
     readonly namespaces: NamespacesPart['operations'];
     readonly removals: RemovalsPart['operations'];
     readonly forks: ForksPart['operations'];
@@ -60,6 +65,7 @@ export interface Features {
 export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTuning): Features {
   const time = timePart(context, settings);
   const access = accessPart(context);
+  const backupHistories = backupHistoriesPart(context);
   const snapshots = snapshotsPart(context, settings);
   const changes = changesPart(context, settings);
   const claims = claimsPart(context);
@@ -83,6 +89,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
     parts: [
       time,
       access,
+      backupHistories,
       snapshots,
       changes,
       claims,
@@ -117,6 +124,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
     operations: {
       time: time.operations,
       access: access.operations,
+      backupHistories: backupHistories.operations,
       namespaces: namespaces.operations,
       removals: removals.operations,
       forks: forks.operations,

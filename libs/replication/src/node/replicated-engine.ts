@@ -26,6 +26,7 @@ export function replicatedEngine(
     cluster: admin,
     time,
     access,
+    backupHistories: operations.backupHistories,
     namespaces,
     forks,
     rewinds: operations.rewinds,
