@@ -1,26 +1,28 @@
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
 import os from 'node:os';
 import path from 'node:path';
+import { encodeCommand } from '#codec';
 import { EntryKind, type GroupId, type LogEntry, type LogIndex, type Term } from '#contracts';
-import { catalogOf, endOfLog, keysBefore, listGroup, storedEntries, type StoredGroup } from './catalog';
+import { catalogOf, endOfLog, keysBefore, listGroup, type StoredGroup } from './catalog';
 import { BackupCorruption } from './errors';
-import { nameDigest, pieceKey, removalKey, revisionAfter, segmentKey } from './keys';
+import { nameDigest, pieceKey, removalKeys, revisionAfter, segmentKey, unfinishedKey } from './keys';
 import { openTarget } from './location';
 import { prune } from './prune';
 import { encodeSegment } from './segment';
+import { storedEntries } from './stored-log';
 import { putVerified } from './target';
 
 const CLUSTER = 'c0ffee';
 const GROUP = 3 as GroupId;
 
-const entry = (index: number): LogEntry => ({
+const entry = (index: number, startMs = 1_000): LogEntry => ({
   index: index as LogIndex,
   term: 2 as Term,
   kind: EntryKind.normal,
-  data: Buffer.from(`command ${index}`),
+  data: Buffer.from(encodeCommand({ kind: 'expire', limit: 1 }, startMs + index)),
 });
-const range = (first: number, last: number): readonly LogEntry[] =>
-  Array.from({ length: last - first + 1 }, (_, at) => entry(first + at));
+const range = (first: number, last: number, startMs?: number): readonly LogEntry[] =>
+  Array.from({ length: last - first + 1 }, (_, at) => entry(first + at, startMs));
 
 /** Goal: the stored log is read without gaps and duplicates, or not at all. Method: objects in a real folder. */
 describe('a stored log', () => {
@@ -70,6 +72,41 @@ describe('a stored log', () => {
     // An object under the name of another one has a valid checksum.
     await target.put(key, await encodeSegment(range(3, 5)));
     await expect(read(group, 1, 5)).rejects.toThrow(BackupCorruption);
+  });
+
+  test.each([
+    ['begins after it', 6],
+    ['overlaps it', 4],
+  ])('is rejected where an object of another history %s', async (_, first) => {
+    const target = openTarget({ folder });
+    const put = async (startMs: number) => {
+      const segment = await encodeSegment(range(first, 9, startMs), entry(first - 1, startMs));
+      await target.put(segmentKey(CLUSTER, GROUP, first as LogIndex, 9 as LogIndex), segment);
+      return stored([2, 5]);
+    };
+    expect(await read(await put(1_000), 1, 9)).toEqual(range(2, 9));
+    await expect(read(await put(2_000), 1, 9)).rejects.toThrow('continues another history');
+  });
+
+  test('is listed without the files and folders of others', async () => {
+    const { segments } = await stored([2, 5]);
+    const unfinished = unfinishedKey(segments[0]!.key);
+    const strays = [
+      'lost+found/x',
+      `${CLUSTER}/group-3/@eaDir/x`,
+      `${CLUSTER}/group-3/log/notes.tmp`,
+      `${CLUSTER}/checkpoints/.DS_Store`,
+    ];
+    for (const key of [unfinished, ...strays]) {
+      await mkdir(path.dirname(path.join(folder, key)), { recursive: true });
+      await writeFile(path.join(folder, key), 'x');
+    }
+    const keys = await openTarget({ folder }).list('');
+    // These folders may be unreadable.
+    expect(keys.filter((key) => key.endsWith('/x'))).toEqual([]);
+    const [history] = catalogOf(keys);
+    expect(history!.checkpoints).toEqual([]);
+    expect(history!.groups.get(GROUP)).toMatchObject({ segments, leftovers: [unfinished] });
   });
 
   test('is deleted up to a snapshot, also where an object has newer entries', async () => {
@@ -140,8 +177,8 @@ test('rewritten objects count from the moment at which their removal is stored',
     return { read: segments.map(({ key }) => key), leftovers };
   };
   expect(found(original, rewritten)).toEqual({ read: [original], leftovers: [rewritten] });
-  expect(found(original, rewritten, removalKey(CLUSTER, GROUP, removal))).toEqual({
-    read: [rewritten],
-    leftovers: [original],
-  });
+  for (const marker of removalKeys(CLUSTER, GROUP, removal))
+    expect(found(original, rewritten, marker)).toEqual({ read: [rewritten], leftovers: [original] });
+  // Both markers are lost.
+  expect(found(rewritten)).toEqual({ read: [rewritten], leftovers: [] });
 });

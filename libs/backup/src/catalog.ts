@@ -1,14 +1,16 @@
-import { META_GROUP, type GroupId, type LogEntry, type LogIndex } from '#contracts';
-import { BackupCorruption } from './errors';
+import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
 import {
+  groupPrefix,
   parseKey,
   removalsPrefix,
+  rootOf,
+  type Claim,
+  type HistoryName,
   type ParsedKey,
   type Removal,
   type Revision,
   type SnapshotName,
 } from './keys';
-import { decodeSegment } from './segment';
 import type { BackupTarget } from './target';
 
 /** The log of a new group begins after this entry, which stands for its first configuration. */
@@ -28,7 +30,7 @@ export interface StoredSegment {
   readonly last: LogIndex;
 }
 
-/** One group's objects in a target. */
+/** One group's objects in a history. */
 export interface StoredGroup {
   readonly group: GroupId;
   /** Oldest first. */
@@ -40,10 +42,11 @@ export interface StoredGroup {
   readonly leftovers: readonly string[];
 }
 
-/** One cluster's objects in a target. A restored cluster has a new id, so a target may contain several. */
-export interface StoredCluster {
-  readonly clusterId: string;
+/** One history's objects in a target. A restored cluster has a new id, and so a history of its own. */
+export interface StoredHistory extends HistoryName {
+  readonly root: string;
   readonly checkpoints: readonly string[];
+  readonly claims: readonly Claim[];
   readonly groups: ReadonlyMap<GroupId, StoredGroup>;
 }
 
@@ -54,60 +57,58 @@ export interface Base {
   readonly snapshot: StoredSnapshot | undefined;
 }
 
-type GroupKey = Exclude<ParsedKey, { kind: 'checkpoint' }> & { readonly key: string };
+type Listed = ParsedKey & { readonly key: string };
+type ListedObject = Extract<Listed, { kind: 'segment' | 'piece' }>;
 
 /** Sorts the keys of a target. Ignores keys that are not part of a backup. */
-export function catalogOf(keys: readonly string[]): readonly StoredCluster[] {
-  const clusters = new Map<string, { checkpoints: string[]; groups: Map<GroupId, GroupKey[]> }>();
+export function catalogOf(keys: readonly string[]): readonly StoredHistory[] {
   // Keys contain padded numbers, so they sort by log index.
-  for (const key of [...keys].sort()) {
+  const listed = keys.toSorted().flatMap((key): Listed[] => {
     const parsed = parseKey(key);
-    if (parsed === undefined) continue;
-    if (!clusters.has(parsed.clusterId))
-      clusters.set(parsed.clusterId, { checkpoints: [], groups: new Map() });
-    const cluster = clusters.get(parsed.clusterId);
-    if (parsed.kind === 'checkpoint') cluster?.checkpoints.push(key);
-    else if (cluster?.groups.has(parsed.group)) cluster.groups.get(parsed.group)?.push({ key, ...parsed });
-    else cluster?.groups.set(parsed.group, [{ key, ...parsed }]);
-  }
-  return [...clusters].map(([clusterId, { checkpoints, groups }]) => ({
-    ...{ clusterId, checkpoints },
-    groups: new Map([...groups].map(([group, parsed]) => [group, groupOf(group, parsed)])),
-  }));
+    return parsed === undefined ? [] : [{ key, ...parsed }];
+  });
+  return Array.from(groupedBy(listed, rootOf), ([root, own]) => {
+    const { clusterId, history } = own[0] as Listed;
+    const ofGroups = own.filter((parsed) => 'group' in parsed);
+    const byGroup = groupedBy(ofGroups, ({ group }) => group);
+    return {
+      clusterId,
+      history,
+      root,
+      checkpoints: own.filter(({ kind }) => kind === 'checkpoint').map(({ key }) => key),
+      claims: own.filter((parsed) => parsed.kind === 'claim'),
+      groups: new Map(Array.from(byGroup, ([group, ofGroup]) => [group, groupOf(group, ofGroup)])),
+    };
+  });
 }
 
 /** Lists the objects of one group. */
-export async function listGroup(
-  target: BackupTarget,
-  clusterId: string,
-  group: GroupId,
-): Promise<StoredGroup> {
+export async function listGroup(target: BackupTarget, root: string, group: GroupId): Promise<StoredGroup> {
   // In this order, the objects of every listed removal are listed, too.
-  const removals = await target.list(removalsPrefix(clusterId, group));
-  const [cluster] = catalogOf([...removals, ...(await target.list(`${clusterId}/group-${group}/`))]);
-  return cluster?.groups.get(group) ?? groupOf(group, []);
+  const removals = await target.list(removalsPrefix(root, group));
+  const [history] = catalogOf([...removals, ...(await target.list(groupPrefix(root, group)))]);
+  return history?.groups.get(group) ?? groupOf(group, []);
 }
 
 /** Of each object, only the newest revision of a completed removal counts. */
-function groupOf(group: GroupId, keys: readonly GroupKey[]): StoredGroup {
-  const removals = keys.filter((one) => one.kind === 'removal');
-  const objects = keys.filter((one) => one.kind === 'segment' || one.kind === 'piece');
+function groupOf(group: GroupId, listed: readonly Listed[]): StoredGroup {
+  const objects = listed.filter((parsed) => parsed.kind === 'segment' || parsed.kind === 'piece');
+  const removals = removalsOf(listed, objects);
   const completed = new Set(['', ...removals.map(({ revision }) => revision)]);
-  const nameOf = (one: (typeof objects)[number]): string =>
-    one.kind === 'segment' ? `${one.first}/${one.last}` : one.snapshotId;
   const newest = new Map<string, Revision>();
-  for (const one of objects) {
-    if (completed.has(one.revision) && one.revision >= (newest.get(nameOf(one)) ?? ''))
-      newest.set(nameOf(one), one.revision);
+  for (const object of objects) {
+    if (completed.has(object.revision) && object.revision >= (newest.get(nameOf(object)) ?? ''))
+      newest.set(nameOf(object), object.revision);
   }
   const snapshots: StoredSnapshot[] = [];
   const segments: StoredSegment[] = [];
-  const leftovers = keys.filter(({ kind }) => kind === 'unfinished').map(({ key }) => key);
-  for (const one of objects) {
-    if (newest.get(nameOf(one)) !== one.revision) leftovers.push(one.key);
-    else if (one.kind === 'segment') segments.push({ key: one.key, first: one.first, last: one.last });
+  const leftovers = listed.filter(({ kind }) => kind === 'unfinished').map(({ key }) => key);
+  for (const object of objects) {
+    const { key } = object;
+    if (newest.get(nameOf(object)) !== object.revision) leftovers.push(key);
+    else if (object.kind === 'segment') segments.push({ key, first: object.first, last: object.last });
     else {
-      const { snapshotId, createdMs, index, count, key } = one;
+      const { snapshotId, createdMs, index, count } = object;
       const before = snapshots.at(-1)?.snapshotId === snapshotId ? snapshots.pop() : undefined;
       const pieces = [...(before?.pieces ?? []), key];
       snapshots.push({ snapshotId, createdMs, index, pieces, isComplete: pieces.length === count });
@@ -116,12 +117,58 @@ function groupOf(group: GroupId, keys: readonly GroupKey[]): StoredGroup {
   return { group, snapshots, segments, removals, leftovers };
 }
 
+/**
+ * Returns the completed removals. The replaced objects are only deleted after the markers are stored. So a revision without
+ * markers is complete, too, if all objects that it replaces are gone.
+ */
+function removalsOf(listed: readonly Listed[], objects: readonly ListedObject[]): readonly Removal[] {
+  const markers = listed.filter((parsed) => parsed.kind === 'removal');
+  const removals = new Map<Revision, Removal>(markers.map((marker) => [marker.revision, marker]));
+  const unmarked = objects.filter(({ revision }) => revision !== '' && !removals.has(revision));
+  if (unmarked.length === 0) return [...removals.values()];
+  const versions = groupedBy(objects, nameOf);
+  const replacesAnother = (object: ListedObject): boolean =>
+    versions.get(nameOf(object))?.some(({ revision }) => revision < object.revision) === true;
+  for (const [revision, rewritten] of groupedBy(unmarked, (object) => object.revision)) {
+    if (rewritten.some(replacesAnother)) continue;
+    const before = rewritten.reduce((highest, object) => Math.max(highest, lastEntryIn(object)), 0);
+    removals.set(revision, { revision, before: before as LogIndex, nsDigest: '' });
+  }
+  return [...removals.values()];
+}
+
+/** The same for all revisions of an object. */
+const nameOf = (object: ListedObject): string =>
+  object.kind === 'segment' ? `${object.first}/${object.last}` : object.snapshotId;
+
+const lastEntryIn = (object: ListedObject): LogIndex =>
+  object.kind === 'segment' ? object.last : object.index;
+
+function groupedBy<Item, Key>(items: readonly Item[], keyOf: (item: Item) => Key): ReadonlyMap<Key, Item[]> {
+  const groups = new Map<Key, Item[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+}
+
 /** Returns the last entry up to which the stored log continues without a gap after an entry. */
 export function endOfLog({ segments }: Pick<StoredGroup, 'segments'>, after: LogIndex): LogIndex {
   let end = after;
   for (const { first, last } of segments) if (first <= end + 1 && last > end) end = last;
   return end;
 }
+
+/** Returns the last entry that any object of the group has or includes; 0 if there is no object. */
+export const lastIndexOf = ({ snapshots, segments }: StoredGroup): LogIndex =>
+  Math.max(segments.at(-1)?.last ?? 0, snapshots.at(-1)?.index ?? 0) as LogIndex;
+
+/** Entries up to this one, and states before it, may contain a namespace that must stay out of the target. */
+export const removedBefore = ({ removals }: StoredGroup): LogIndex =>
+  Math.max(0, ...removals.map(({ before }) => before)) as LogIndex;
 
 /**
  * Returns the states that a restore of the group can start from, oldest first. A group only needs its whole log; the
@@ -137,42 +184,17 @@ export function basesOf(stored: StoredGroup): readonly Base[] {
   ];
 }
 
+/** Returns the group as it would be without some objects, such as corrupt ones. */
+export const withoutObjects = (stored: StoredGroup, keys: ReadonlySet<string>): StoredGroup => ({
+  ...stored,
+  snapshots: stored.snapshots.filter(({ pieces }) => !pieces.some((key) => keys.has(key))),
+  segments: stored.segments.filter(({ key }) => !keys.has(key)),
+});
+
 /** Returns the keys that are not needed to restore the group from its state at an index, or to any later moment. */
 export function keysBefore({ snapshots, segments }: StoredGroup, index: LogIndex): readonly string[] {
   return [
     ...snapshots.filter((snapshot) => snapshot.index < index).flatMap(({ pieces }) => pieces),
     ...segments.filter(({ last }) => last <= index).map(({ key }) => key),
   ];
-}
-
-/**
- * Yields the entries after `after`, up to `through`, in order and without duplicates. Throws {@link BackupCorruption} if
- * one is missing.
- */
-export async function* storedEntries(
-  target: BackupTarget,
-  { group, segments }: StoredGroup,
-  after: LogIndex,
-  through: LogIndex,
-): AsyncGenerator<readonly LogEntry[]> {
-  let at = after;
-  while (at < through) {
-    // The one that reaches furthest, so that overlapping segments are read once.
-    const next = segments.findLast(({ first, last }) => first <= at + 1 && last > at);
-    if (next === undefined) {
-      throw new BackupCorruption(
-        `group ${group}`,
-        `the log entries from ${at + 1} to ${through} are missing`,
-      );
-    }
-    const from = at + 1;
-    const entries = (await decodeSegment(await target.get(next.key), next.key)).filter(
-      ({ index }) => index >= from && index <= through,
-    );
-    at = entries.at(-1)?.index ?? at;
-    if (entries[0]?.index !== from || entries.length !== at - from + 1) {
-      throw new BackupCorruption(next.key, 'does not contain the entries that its name promises');
-    }
-    yield entries;
-  }
 }

@@ -1,5 +1,7 @@
 import type { GroupId, LogIndex, NodeName } from '#contracts';
-import { BackupCorruption, BackupFormatUnsupported } from './errors';
+import { catalogOf } from './catalog';
+import { BackupCorruption, BackupFormatUnsupported, unlessCorrupt } from './errors';
+import { checkpointsPrefix } from './keys';
 import type { RetentionTime } from './retention-time';
 import type { BackupTarget } from './target';
 
@@ -17,11 +19,15 @@ export interface Stay {
   readonly fromMs: number;
   /** Absent while it lasts. */
   readonly untilMs?: number;
+  /** The regions that the group is pinned to; empty if it has no pin. Absent if an earlier release wrote the record. */
+  readonly pin?: readonly string[];
 }
 
-/** A cluster that was in the target before this one, and the time of its last upload then. */
+/** A history that was in the target before this one, and the time of its last upload then. */
 export interface Predecessor {
   readonly clusterId: string;
+  /** Absent if an earlier release wrote the record, which means the first history. */
+  readonly history?: string;
   readonly writtenMs: number;
 }
 
@@ -35,6 +41,8 @@ export interface Checkpoint {
   readonly retention?: RetentionTime | undefined;
   /** The trusted time of the upload. Marks have the log's time, which may be later. */
   readonly writtenMs?: number | undefined;
+  /** The time at which the history began. */
+  readonly sinceMs?: number | undefined;
   /** From the node that uploads the meta group. */
   readonly predecessors?: readonly Predecessor[] | undefined;
 }
@@ -46,11 +54,8 @@ export const encodeCheckpoint = (checkpoint: Checkpoint): Uint8Array =>
 export async function readCheckpoint(target: BackupTarget, key: string): Promise<Checkpoint> {
   const text = Buffer.from(await target.get(key)).toString();
   try {
-    const { format, node, groups, held, retention, writtenMs, predecessors } = JSON.parse(
-      text,
-    ) as Checkpoint & {
-      readonly format: number;
-    };
+    const { format, ...checkpoint } = JSON.parse(text) as Checkpoint & { readonly format: number };
+    const { node, groups, held, retention, writtenMs, sinceMs, predecessors } = checkpoint;
     if (format > 1) throw new BackupFormatUnsupported(key, format);
     const numbers = [
       format,
@@ -61,6 +66,7 @@ export async function readCheckpoint(target: BackupTarget, key: string): Promise
       ...(retention?.step ? [retention.step.byMs, retention.step.dueMs] : []),
       ...(predecessors?.map((one) => one.writtenMs) ?? []),
       writtenMs ?? 0,
+      sinceMs ?? 0,
     ];
     if (
       typeof node.name !== 'string' ||
@@ -68,7 +74,7 @@ export async function readCheckpoint(target: BackupTarget, key: string): Promise
       !numbers.every(Number.isSafeInteger)
     )
       throw new Error('invalid checkpoint');
-    return { node, groups, held, retention, writtenMs, predecessors };
+    return checkpoint;
   } catch (cause) {
     if (cause instanceof BackupFormatUnsupported) throw cause;
     throw new BackupCorruption(key, (cause as Error).message, { cause });
@@ -82,14 +88,27 @@ export async function readIntactCheckpoints(
 ): Promise<ReadonlyMap<string, Checkpoint>> {
   const intact = new Map<string, Checkpoint>();
   for (const key of keys) {
-    try {
-      intact.set(key, await readCheckpoint(target, key));
-    } catch (error) {
-      if (!(error instanceof BackupCorruption)) throw error;
-    }
+    const checkpoint = await readCheckpoint(target, key).catch(unlessCorrupt);
+    if (checkpoint !== undefined) intact.set(key, checkpoint);
   }
   return intact;
 }
+
+/** Lists and reads the intact checkpoints of a history, by their keys. */
+export async function listCheckpoints(
+  target: BackupTarget,
+  root: string,
+): Promise<ReadonlyMap<string, Checkpoint>> {
+  const [history] = catalogOf(await target.list(checkpointsPrefix(root)));
+  return readIntactCheckpoints(target, history?.checkpoints ?? []);
+}
+
+/** Returns the newest mark of a group. */
+export const newestMark = (marks: readonly Mark[], group: GroupId): Mark | undefined =>
+  marks
+    .filter((mark) => mark.group === group)
+    .sort((left, right) => left.timeMs - right.timeMs)
+    .at(-1);
 
 /** Several nodes may have uploaded the meta group, one after the other. */
 export const newestHeld = (checkpoints: readonly Checkpoint[]): Checkpoint['held'] =>
@@ -108,16 +127,20 @@ export function lastCompleteMs(checkpoints: readonly Checkpoint[]): number {
   return Math.min(...ends) || Infinity;
 }
 
-/** Continues the record of stays with the groups that the region holds at a later time. */
+/** Continues the record of stays with the groups that the region holds at a later time, each with its pin. */
 export function heldAt(
   before: Checkpoint['held'],
-  groups: readonly GroupId[],
+  pins: ReadonlyMap<GroupId, readonly string[]>,
   timeMs: number,
 ): NonNullable<Checkpoint['held']> {
   const { timeMs: lastMs = 0, stays: earlier = [] } = before ?? {};
-  const stays = earlier.map((stay) => (groups.includes(stay.group) ? stay : { untilMs: lastMs, ...stay }));
-  const begun = groups.filter(
-    (one) => !stays.some(({ group, untilMs }) => group === one && untilMs === undefined),
-  );
-  return { timeMs, stays: [...stays, ...begun.map((group) => ({ group, fromMs: lastMs + 1 }))] };
+  const stays = earlier.map((stay): Stay => {
+    const pin = pins.get(stay.group);
+    return pin === undefined ? { untilMs: lastMs, ...stay } : { ...stay, pin };
+  });
+  for (const [group, pin] of pins) {
+    const lasts = stays.some((stay) => stay.group === group && stay.untilMs === undefined);
+    if (!lasts) stays.push({ group, fromMs: lastMs + 1, pin });
+  }
+  return { timeMs, stays };
 }

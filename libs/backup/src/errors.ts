@@ -1,6 +1,10 @@
 /** An object of a backup is invalid. */
 export class BackupCorruption extends Error {
-  constructor(key: string, reason: string, options?: { cause?: unknown }) {
+  constructor(
+    readonly key: string,
+    reason: string,
+    options?: { cause?: unknown },
+  ) {
     super(`${key}: ${reason}`, options);
     this.name = 'BackupCorruption';
   }
@@ -12,4 +16,10 @@ export class BackupFormatUnsupported extends Error {
     super(`${key}: format ${version} needs a newer release`);
     this.name = 'BackupFormatUnsupported';
   }
+}
+
+/** For `catch`: turns {@link BackupCorruption} into `undefined`, and throws every other error again. */
+export function unlessCorrupt(error: unknown): undefined {
+  if (!(error instanceof BackupCorruption)) throw error;
+  return undefined;
 }

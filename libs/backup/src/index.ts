@@ -3,11 +3,12 @@ export {
   basesOf,
   catalogOf,
   endOfLog,
+  lastIndexOf,
   listGroup,
-  storedEntries,
+  removedBefore,
   type Base,
-  type StoredCluster,
   type StoredGroup,
+  type StoredHistory,
   type StoredSegment,
   type StoredSnapshot,
 } from './catalog';
@@ -15,18 +16,56 @@ export {
   encodeCheckpoint,
   heldAt,
   lastCompleteMs,
+  listCheckpoints,
   newestHeld,
-  readIntactCheckpoints,
+  newestMark,
   type Checkpoint,
   type Mark,
 } from './checkpoint';
-export { clustersInOrder, predecessorsOf } from './cluster-order';
-export { BackupCorruption } from './errors';
-export { checkpointKey, nameDigest, removalKey, revisionAfter, segmentKey, type Revision } from './keys';
+export { BackupCorruption, unlessCorrupt } from './errors';
+export {
+  hasEndedBefore,
+  historiesInOrder,
+  pinnedGroupsLeftBehind,
+  predecessorsOf,
+  readHistory,
+  type History,
+} from './histories';
+export { markHistory, markedHistories } from './history-markers';
+export {
+  FIRST_HISTORY,
+  checkpointKey,
+  claimKey,
+  claimsPrefix,
+  compareHistories,
+  groupPrefix,
+  historyAfter,
+  historyMarkerKey,
+  keyAfterEntry,
+  logPrefix,
+  nameDigest,
+  newProcessId,
+  parseKey,
+  removalKeys,
+  revisionAfter,
+  rootOf,
+  segmentKey,
+  type Claim,
+  type HistoryName,
+  type Revision,
+} from './keys';
+export { laterErasures, type LaterErasures, type RestoredMoment } from './later-erasures';
 export { openTarget, parseLocation, type Location } from './location';
 export { keysOf, prune } from './prune';
-export { RestorePoints, type RestorePoint, type Run, type TimeRange } from './restore-points';
-export { decodeSegment, encodeSegment, entryTime } from './segment';
+export {
+  RestorePoints,
+  recordedBeginMs,
+  type RestorePoint,
+  type Run,
+  type TimeRange,
+} from './restore-points';
+export { decodeSegment, encodeSegment, entryTime, isCommand } from './segment';
+export { readSegment, storedEntries } from './stored-log';
 export { OBJECT_BYTES, downloadPart, uploadPart } from './stored-parts';
-export { putVerified, type BackupTarget } from './target';
+export { putVerified, withOperations, type BackupTarget, type ObjectInfo } from './target';
 export { advanceRetentionTime, type RetentionTime } from './retention-time';

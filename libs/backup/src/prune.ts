@@ -7,7 +7,7 @@ import { putVerified, type BackupTarget } from './target';
 /** Deletes the objects and entries of a group that no moment from `fromMs` on needs. Returns whether there were any. */
 export async function prune(
   target: BackupTarget,
-  clusterId: string,
+  root: string,
   stored: StoredGroup,
   fromMs: number,
 ): Promise<boolean> {
@@ -20,11 +20,7 @@ export async function prune(
     // In a quiet group, this object stays the newest one, and its older entries may have been erased since.
     const entries = await decodeSegment(await target.get(key), key);
     const needed = await encodeSegment(entries.filter(({ index }) => index > base.index));
-    await putVerified(
-      target,
-      segmentKey(clusterId, stored.group, (base.index + 1) as LogIndex, last),
-      needed,
-    );
+    await putVerified(target, segmentKey(root, stored.group, (base.index + 1) as LogIndex, last), needed);
     await target.remove(key);
   }
   return old.length + partlyOld.length > 0;

@@ -5,6 +5,7 @@ import { encodeCommand } from '#codec';
 import { EntryKind, type GroupId, type LogIndex, type NodeName, type Term } from '#contracts';
 import { catalogOf } from './catalog';
 import { encodeCheckpoint, heldAt, lastCompleteMs, readCheckpoint, type Checkpoint } from './checkpoint';
+import { readHistory } from './histories';
 import { checkpointKey, pieceKey, segmentKey } from './keys';
 import { openTarget } from './location';
 import { RestorePoints } from './restore-points';
@@ -38,17 +39,22 @@ describe('the restore points of a backup', () => {
     await target.put(segmentKey(CLUSTER, group as GroupId, index, index), segment);
   }
 
+  const history = async () => readHistory(target, catalogOf(await target.list(''))[0]!);
+  const segment = (group: number, index: number) =>
+    segmentKey(CLUSTER, group as GroupId, index as LogIndex, index as LogIndex);
+
   /** `rounds` lists the groups that the region held at some minutes. */
   async function read(marks: number[][], rounds: Record<number, number[]> = { 10: [0, 1] }) {
     const groups = marks.map(([group, index, minute]) => ({ group, index, timeMs: ms(minute!) }));
     let held: Checkpoint['held'];
-    for (const [minute, ids] of Object.entries(rounds)) held = heldAt(held, ids as GroupId[], ms(+minute));
+    for (const [minute, ids] of Object.entries(rounds))
+      held = heldAt(held, new Map(ids.map((id) => [id as GroupId, []])), ms(+minute));
     const node = { name: 'a' as NodeName, region: 'local' };
     await target.put(
       checkpointKey(CLUSTER, 'a'),
       encodeCheckpoint({ node, groups, held } as unknown as Checkpoint),
     );
-    const points = await RestorePoints.read(target, catalogOf(await target.list(''))[0]!);
+    const { points } = await history();
     for (const { fromMs, untilMs } of points.ranges) {
       const times = [fromMs - 1, fromMs, untilMs, untilMs + 1];
       expect(times.map((timeMs) => points.at(timeMs) !== undefined)).toEqual([false, true, true, false]);
@@ -92,6 +98,28 @@ describe('the restore points of a backup', () => {
     expect([points.at(ms(35)), points.partlyAt(ms(51))]).toEqual([undefined, undefined]);
     expect(lastCompleteMs([await readCheckpoint(target, checkpointKey(CLUSTER, 'a'))])).toBe(ms(30));
   });
+
+  test('name a group that has lost an object before its newest mark, but not one whose upload was interrupted', async () => {
+    for (const index of [6, 7, 9]) await entry(1, index, 20 + index);
+    // prettier-ignore
+    expect((await read([[0, 5, 50], [1, 7, 50]])).points.end()?.cutShort).toEqual([]);
+    await target.remove(segment(1, 7));
+    expect((await history()).points.end()).toMatchObject({ cutShort: [1], runs: [{}, { through: 6 }] });
+  });
+
+  test.each(['is cut', 'is missing'])(
+    'reach the last entry if the checkpoint %s, unless the log has lost one',
+    async (how) => {
+      for (const index of [6, 7, 8]) await entry(1, index, 20 + index);
+      if (how === 'is cut') await target.put(checkpointKey(CLUSTER, 'a'), Buffer.from('{"format":1,"no'));
+      const intact = await history();
+      expect(intact.points.end()).toMatchObject({ cutShort: [], runs: [{ through: 5 }, { through: 8 }] });
+      const withoutLast = await RestorePoints.read(target, intact, new Set([segment(1, 8)]));
+      expect(withoutLast.end()?.cutShort).toEqual([1]);
+      await target.remove(segment(1, 7));
+      expect((await history()).points.end()?.cutShort).toEqual([1]);
+    },
+  );
 
   test('end where a group begins that is not uploaded yet', async () => {
     // prettier-ignore

@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import type { S3Client, S3ClientConfig } from '@aws-sdk/client-s3';
-import type { BackupTarget } from './target';
+import type { BackupTarget, ObjectInfo } from './target';
 
 const CONNECT_MS = 5_000;
 const DEFAULT_TIMEOUT_MS = 60_000;
@@ -54,18 +54,24 @@ export class S3Target implements BackupTarget {
   }
 
   async list(prefix: string): Promise<readonly string[]> {
+    return (await this.describe(prefix)).map(({ key }) => key);
+  }
+
+  async describe(prefix: string, after?: string): Promise<readonly ObjectInfo[]> {
     const { bucket: Bucket, prefix: own } = this.location;
-    const keys: string[] = [];
+    const StartAfter = after === undefined ? undefined : own + after;
+    const objects: ObjectInfo[] = [];
     let token: string | undefined;
     do {
-      const request = { Bucket, Prefix: own + prefix, ContinuationToken: token };
+      const request = { Bucket, Prefix: own + prefix, StartAfter, ContinuationToken: token };
       const page = await this.call('the listing of objects', (client, sdk, options) =>
         client.send(new sdk.ListObjectsV2Command(request), options),
       );
-      for (const { Key: key } of page.Contents ?? []) if (key !== undefined) keys.push(key.slice(own.length));
+      for (const { Key: key, Size: bytes = 0, ETag: version = '' } of page.Contents ?? [])
+        if (key !== undefined) objects.push({ key: key.slice(own.length), bytes, version });
       token = page.NextContinuationToken;
     } while (token);
-    return keys;
+    return objects;
   }
 
   async remove(key: string): Promise<void> {

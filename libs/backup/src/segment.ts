@@ -10,6 +10,9 @@ const SEGMENT_VERSION = 2;
 const MAGIC = Uint8Array.from([0x41, 0x53, 0x4c, 0x4f, 0x47]);
 const FIRST_BYTES = 1024 * 1024;
 const SAMPLE_BYTES = 128 * 1024;
+/** The link to the previous entry is in the field MTIME of gzip's header (RFC 1952), which earlier releases ignore. */
+const LINK_OFFSET = 4;
+const NO_LINK = 0;
 
 const compress = promisify(gzip);
 const decompress = promisify(gunzip);
@@ -17,12 +20,17 @@ const decompress = promisify(gunzip);
 const hasRecordedRows = ({ kind, data }: LogEntry): boolean =>
   kind === EntryKind.normal && isRecordedRows(data);
 
-/** Returns the time of an entry's command; 0 for other entries. */
-export const entryTime = ({ kind, data }: LogEntry): number =>
-  kind === EntryKind.normal && data.length > 0 ? commandTime(data) : 0;
+/** False for a change of the configuration, and for the empty entry of a new leader. */
+export const isCommand = ({ kind, data }: LogEntry): boolean => kind === EntryKind.normal && data.length > 0;
 
-/** Encodes consecutive entries of one group's log. */
-export async function encodeSegment(entries: readonly LogEntry[]): Promise<Uint8Array> {
+/** Returns the time of an entry's command; 0 for other entries. */
+export const entryTime = (entry: LogEntry): number => (isCommand(entry) ? commandTime(entry.data) : 0);
+
+/** The time of a command distinguishes it from the entry of another history, and a removal keeps it. */
+const linkTo = (entry: LogEntry | undefined): number => (entry ? entryTime(entry) % 2 ** 32 : NO_LINK);
+
+/** Encodes consecutive entries of one group's log, with a link to the entry before them if that is known. */
+export async function encodeSegment(entries: readonly LogEntry[], previous?: LogEntry): Promise<Uint8Array> {
   const writer = new ByteWriter(FIRST_BYTES);
   writer.raw(MAGIC);
   writer.u8(entries.some(hasRecordedRows) ? SEGMENT_VERSION : 1);
@@ -33,7 +41,18 @@ export async function encodeSegment(entries: readonly LogEntry[]): Promise<Uint8
     writer.sized(data);
   }
   // The data of commands is mostly JSON, for which the fastest level is nearly as good as the others.
-  return compress(writer.view(), { level: 1, strategy: await strategyFor(writer.view()) });
+  const segment = await compress(writer.view(), { level: 1, strategy: await strategyFor(writer.view()) });
+  segment.writeUInt32LE(linkTo(previous), LINK_OFFSET);
+  return segment;
+}
+
+/** Returns false if a segment, which has these entries, was cut from a log with another entry in the place of `previous`. */
+export function followsEntry(segment: Uint8Array, entries: readonly LogEntry[], previous: LogEntry): boolean {
+  const shared = entries.find(({ index }) => index === previous.index);
+  const link = shared
+    ? linkTo(shared)
+    : new DataView(segment.buffer, segment.byteOffset).getUint32(LINK_OFFSET, true);
+  return link === NO_LINK || link === linkTo(previous);
 }
 
 /** Random text, such as embeddings in base64, has no repetitions. The search for them would take most of an upload's time. */

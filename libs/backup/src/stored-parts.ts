@@ -14,11 +14,7 @@ const MORE_PIECES = 0;
  * incomplete: the last piece is only stored after the end of the stream.
  */
 export async function uploadPart(
-  {
-    target,
-    clusterId,
-    group,
-  }: { readonly target: BackupTarget; readonly clusterId: string; readonly group: GroupId },
+  { target, root, group }: { readonly target: BackupTarget; readonly root: string; readonly group: GroupId },
   name: SnapshotName & { readonly revision?: Revision },
   file: AsyncIterable<Uint8Array>,
 ): Promise<readonly string[]> {
@@ -26,7 +22,7 @@ export async function uploadPart(
   const piece = Buffer.allocUnsafe(OBJECT_BYTES);
   let filled = 0;
   const store = async (count: number): Promise<void> => {
-    const key = pieceKey(clusterId, group, name, keys.length, count);
+    const key = pieceKey(root, group, name, keys.length, count);
     await putVerified(target, key, piece.subarray(0, filled));
     keys.push(key);
     filled = 0;

@@ -8,10 +8,12 @@ import {
   type CommitSeq,
   type CompactCommand,
   type DropNamespaceCommand,
+  type ErasureCommand,
   type ExpireCommand,
   type ForkCommand,
   type IndexesCommand,
   type LeaseCommand,
+  type RemovalCommand,
   type RemoveCommand,
   type RewindCommand,
   type RewindStepCommand,
@@ -233,10 +235,21 @@ export function commandNamespace(
   return { ns: reader.string(), isWrite };
 }
 
-/** Reads only the kind of any other command. */
-export function removalIn(bytes: Uint8Array): Extract<CommandView, { kind: 'removal' }> | undefined {
-  const view = bytes[1] === CommandKind.removal ? viewCommand(bytes) : undefined;
-  return view?.kind === 'removal' ? view : undefined;
+const ERASING_KINDS: ReadonlySet<number | undefined> = new Set([
+  CommandKind.erasure,
+  CommandKind.erasureOfKeys,
+  CommandKind.erasureOfStreams,
+  CommandKind.removal,
+]);
+
+/** Returns the request for an erasure or a removal. Reads only the kind of any other command. */
+export function erasureIn(
+  bytes: Uint8Array,
+): { readonly command: ErasureCommand | RemovalCommand; readonly tsMs: number } | undefined {
+  if (!ERASING_KINDS.has(bytes[1])) return undefined;
+  const { command, tsMs } = decodeCommand(bytes);
+  const isRequest = command.kind === 'erasure' || (command.kind === 'removal' && command.ends === undefined);
+  return isRequest ? { command, tsMs } : undefined;
 }
 
 /** The proposal time of a command, in milliseconds since 1970. */

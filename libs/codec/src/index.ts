@@ -9,7 +9,7 @@ export {
   commandNamespace,
   commandTime,
   decodeCommand,
-  removalIn,
+  erasureIn,
   viewCommand,
   type CommandView,
 } from './command-decoder';

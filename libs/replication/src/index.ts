@@ -105,10 +105,12 @@ export {
   homeGroupsIn,
   isOnlyNode,
   nodeNamed,
+  groupsInRegion,
+  presumedUploader,
   snapshotGroupsOf,
 } from './restore/meta-queries';
 export { OverlaidStore } from './restore/overlaid-store';
-export { type RepeatedRemoval, repeatRemovals, type RequestedRemoval } from './restore/repeat-removals';
+export { type RepeatedErasure, repeatErasures, type RequestedErasure } from './restore/repeat-erasures';
 export { rollForward, type RolledState, type RollTarget } from './restore/roll-forward';
 export type {
   CheckpointDraft,

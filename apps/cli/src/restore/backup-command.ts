@@ -5,12 +5,20 @@ import { Command } from 'commander';
 import { table } from '../cluster/table';
 import { sha256 } from '../data/sha256';
 import { CommandFailure, type Terminal } from '../terminal';
-import { clustersIn, openBackup, timeText, type OpenedBackup } from './open-backup';
+import { historiesIn, nameOf, openBackup, timeText, type OpenedBackup } from './open-backup';
+import { describeLosses } from './restore-point';
 
 interface ListOptions {
   readonly from: string;
   readonly json?: true;
   readonly verify?: true;
+}
+
+interface ListedRange {
+  readonly from: string;
+  readonly until: string;
+  readonly cluster_id: string;
+  readonly history: string;
 }
 
 const EXAMPLES = `
@@ -21,9 +29,9 @@ Examples:
 `;
 
 const LIST_HELP = `
-\`agentstate restore --from <location> --at <time>\` accepts every time of a listed range, including both ends. No node
-has to run. Credentials, region and endpoint of S3 are read from the usual variables, such as AWS_ACCESS_KEY_ID,
-AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
+\`agentstate restore --from <location> --at <time>\` accepts every time of a listed range, including both ends. Where
+ranges overlap, it also needs --cluster or --history. No node has to run. Credentials, region and endpoint of S3 are
+read from the usual variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
 
 The command notices missing objects. To notice objects that were altered after their upload, add --verify: it downloads
 all of them, omits the times that need a corrupt one, and then exits with code 1.
@@ -46,31 +54,34 @@ export function backupCommand(terminal: Terminal): Command {
 async function listRanges({ from, json, verify }: ListOptions, terminal: Terminal): Promise<void> {
   const backup = await openBackup(from, terminal.environment);
   const corrupt = verify === true ? await corruptKeys(backup, terminal) : new Set<string>();
-  const intact = { ...backup, keys: backup.keys.filter((key) => !corrupt.has(key)) };
-  const ranges: { readonly from: string; readonly until: string; readonly cluster_id: string }[] = [];
-  const { describeGaps, groupsOfGaps } = await import('#replication');
-  for await (const { clusterId, points } of clustersIn(intact)) {
-    const gaps = points.end()?.gaps;
-    if (gaps !== undefined && groupsOfGaps(gaps).length > 0)
-      terminal.err(`the end of the backup of ${clusterId} is incomplete: ${describeGaps(gaps)}\n`);
+  const { RestorePoints } = await import('#backup');
+  const ranges: ListedRange[] = [];
+  for (const history of await historiesIn(backup)) {
+    const points =
+      corrupt.size === 0 ? history.points : await RestorePoints.read(backup.target, history, corrupt);
+    const end = points.end();
+    const losses = end === undefined ? 'it has no base of group 0' : await describeLosses(end);
+    if (losses !== '') terminal.err(`the end of the backup of ${nameOf(history)} is incomplete: ${losses}\n`);
+    if (history.lacksCheckpoints) terminal.err(`a checkpoint of ${nameOf(history)} is missing or corrupt\n`);
+    const name = { cluster_id: history.stored.clusterId, history: history.stored.history };
     for (const { fromMs, untilMs } of points.ranges)
-      ranges.push({ from: timeText(fromMs), until: timeText(untilMs), cluster_id: clusterId });
+      ranges.push({ from: timeText(fromMs), until: timeText(untilMs), ...name });
   }
   ranges.sort((left, right) => left.from.localeCompare(right.from));
   if (json === true) terminal.out(`${JSON.stringify({ ranges })}\n`);
   else if (ranges.length === 0) terminal.err(`${from} contains no complete backup\n`);
   else
     terminal.out(
-      table([['FROM', 'UNTIL', 'CLUSTER'], ...ranges.map((one) => [one.from, one.until, one.cluster_id])]),
+      table([
+        ['FROM', 'UNTIL', 'CLUSTER', 'HISTORY'],
+        ...ranges.map((one) => [one.from, one.until, one.cluster_id, one.history]),
+      ]),
     );
-  if (corrupt.size > 0)
-    throw new CommandFailure(
-      'the backup has corrupt objects. Move them elsewhere, so that a restore skips them.',
-    );
+  if (corrupt.size > 0) throw new CommandFailure('the backup has corrupt objects; a restore skips them');
 }
 
 async function corruptKeys({ target, keys }: OpenedBackup, terminal: Terminal): Promise<ReadonlySet<string>> {
-  const { BackupCorruption, catalogOf, decodeSegment, downloadPart } = await import('#backup');
+  const { BackupCorruption, catalogOf, downloadPart, readSegment } = await import('#backup');
   const { SnapshotCorruption, readPart } = await import('#snapshots');
   const { nodeDisk } = await import('#wal');
   const corrupt = new Set<string>();
@@ -85,8 +96,7 @@ async function corruptKeys({ target, keys }: OpenedBackup, terminal: Terminal): 
   const file = path.join(folder, 'part');
   try {
     for (const { segments, snapshots } of catalogOf(keys).flatMap(({ groups }) => [...groups.values()])) {
-      for (const { key } of segments)
-        await check([key], async () => decodeSegment(await target.get(key), key));
+      for (const segment of segments) await check([segment.key], () => readSegment(target, segment));
       for (const snapshot of snapshots.filter(({ isComplete }) => isComplete)) {
         await downloadPart(target, snapshot, file);
         await check(snapshot.pieces, () =>

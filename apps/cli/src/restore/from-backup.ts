@@ -1,173 +1,161 @@
-import { rename, rm } from 'node:fs/promises';
+import { rm } from 'node:fs/promises';
 import path from 'node:path';
-import type { BackupTarget, RestorePoint, Run, StoredSnapshot, TimeRange } from '#backup';
-import { META_GROUP, NO_MEMBER, memberId, type GroupId, type Term } from '#contracts';
-import type { Gaps, LogWrite, SnapshotArchive, SnapshotPart } from '#replication';
-import { foldersIn } from '../data/data-folder';
-import { sha256 } from '../data/sha256';
-import { CommandFailure } from '../terminal';
-import { clustersIn, openBackup, timeText, type OpenedBackup } from './open-backup';
-import { UNKNOWN_CLUSTER } from './state-snapshot';
+import type { History, RestoredMoment, RestorePoint } from '#backup';
+import type { RequestedErasure } from '#replication';
+import { snapshotIn } from '../data/data-folder';
+import { CommandFailure, type Terminal } from '../terminal';
+import { downloadPoint, type Downloaded } from './backup-download';
+import { chooseHistory, type Choice } from './history-choice';
+import { historiesIn, nameOf, openBackup, timeText, type OpenedBackup } from './open-backup';
+import { buildRestored, type Restored } from './restore-build';
+import { planRestore } from './restore-plan';
+import { describeLosses, restorePoint, type PointRequest } from './restore-point';
+import type { ProgressBar } from './progress-bar';
 
-/** What to restore from a backup, and where to put it. */
-export interface BackupRequest {
-  /** `s3://bucket/prefix` or a folder. */
-  readonly from: string;
-  readonly environment: NodeJS.ProcessEnv;
-  /** The moment to restore; `undefined` for the newest one. */
-  readonly atMs: number | undefined;
-  /** Accepts a moment that some groups don't reach. */
-  readonly allowIncomplete: boolean;
-  /** Folder to create. */
-  readonly into: string;
-  readonly onProgress: (what: string) => void;
+export interface BackupRequest extends PointRequest {
+  readonly nodeId: string | undefined;
+  readonly keepErased: readonly string[];
 }
 
-export interface Downloaded {
-  readonly snapshotId: string;
-  /** Everything acknowledged before this time is included. */
-  readonly timeMs: number;
-  readonly gaps: Gaps;
+interface Restore {
+  readonly request: BackupRequest;
+  readonly backup: OpenedBackup;
+  readonly terminal: Terminal;
+  readonly bar: ProgressBar;
 }
 
 /**
- * Downloads a snapshot of each group and the log after it, up to the requested moment, as the data of a stopped node.
- * From there, the restore is the same as from a node's own disk.
+ * Builds a node in the empty folder `building` from a backup: chooses the history and the moment, downloads them, and repeats the
+ * later erasures. Rejects if the result would lack anything, unless the request accepts that.
  */
-export async function downloadBackup(request: BackupRequest): Promise<Downloaded> {
-  const { from, environment, atMs, into, onProgress } = request;
-  onProgress('reading the list of objects');
-  const backup = await openBackup(from, environment);
-  const { target } = backup;
-  const { node, runs, timeMs, gaps } = await (atMs === undefined
-    ? endOf(backup, from)
-    : pointAt(backup, request, atMs));
-  const meta = runs.find(({ stored }) => stored.group === META_GROUP)?.base.snapshot;
-  if (meta === undefined) throw new Error('a restore point must have a snapshot of the meta group');
-  const { snapshotId, createdMs } = meta;
-  const folders = foldersIn(into);
-  const parts = new Map<GroupId, SnapshotPart>();
-  const { openArchive } = await import('#snapshots');
-  const { nodeDisk } = await import('#wal');
-  const archive = await openArchive({ dir: folders.snapshots, disk: nodeDisk });
-  for (const { stored, base } of runs) {
-    if (base.snapshot === undefined) continue;
-    const to = { archive, snapshotId, group: stored.group, folder: folders.snapshots, onProgress };
-    parts.set(stored.group, await importPart(target, base.snapshot, to));
-  }
-  await archive.publish({
-    ...{ snapshotId, createdMs, clusterId: UNKNOWN_CLUSTER },
-    ...{ node: { ...node, member: memberId(1) }, parts: [...parts.values()] },
-  });
-  await inNewLog(folders.wal, async (append) => {
-    for (const run of runs) {
-      onProgress(`group ${run.stored.group}: downloading the log`);
-      await downloadLog(target, run, { part: parts.get(run.stored.group), atMs, append });
-    }
-  });
-  return { snapshotId, timeMs, gaps };
-}
-
-/** Prefers a cluster that has a backup of every group to a newer one whose first backup is incomplete. */
-async function endOf(backup: OpenedBackup, from: string): Promise<RestorePoint> {
-  let incomplete: RestorePoint | undefined;
-  for await (const { points } of clustersIn(backup)) {
-    const end = points.end();
-    if (end !== undefined && points.ranges.length > 0) return end;
-    incomplete ??= end;
-  }
-  if (incomplete !== undefined) return incomplete;
-  throw new CommandFailure(`${from} contains no complete backup. Check the location.`);
-}
-
-async function pointAt(
-  backup: OpenedBackup,
-  { from, allowIncomplete }: BackupRequest,
-  atMs: number,
-): Promise<RestorePoint> {
-  const { describeGaps } = await import('#replication');
-  let ranges: readonly TimeRange[] = [];
-  let incomplete: RestorePoint | undefined;
-  for await (const { points } of clustersIn(backup, atMs)) {
-    const point = points.at(atMs);
-    if (point !== undefined) return point;
-    ranges = [...ranges, ...points.ranges];
-    incomplete ??= points.partlyAt(atMs);
-  }
-  if (incomplete !== undefined && allowIncomplete) return incomplete;
-  const lastMs = Math.max(...ranges.map(({ untilMs }) => untilMs).filter((untilMs) => untilMs < atMs));
-  const nextMs = Math.min(...ranges.map(({ fromMs }) => fromMs).filter((fromMs) => fromMs > atMs));
-  const problem =
-    lastMs === -Infinity
-      ? `${from} contains no complete backup that begins before ${timeText(atMs)}. Check the location and the time.`
-      : nextMs === Infinity
-        ? `the backup ends at ${timeText(lastMs)}. Choose that time or an earlier one.`
-        : `the backup lacks the moments between ${timeText(lastMs)} and ${timeText(nextMs)}. Choose one of these times.`;
-  const others = incomplete
-    ? ` With --allow-incomplete, it restores the other groups to that time, but ${describeGaps(incomplete.gaps)}.`
-    : '';
-  throw new CommandFailure(`${problem} \`agentstate backup list\` shows the restorable times.${others}`);
-}
-
-/** Downloads and verifies a part, and adds it to the snapshot that the restore starts from. */
-async function importPart(
-  target: BackupTarget,
-  stored: StoredSnapshot,
-  to: {
-    readonly archive: SnapshotArchive;
-    readonly snapshotId: string;
-    readonly group: GroupId;
-    readonly folder: string;
-    readonly onProgress: (what: string) => void;
-  },
-): Promise<SnapshotPart> {
-  const { downloadPart } = await import('#backup');
-  const { partName, readPart } = await import('#snapshots');
-  const { rowsOfPiece } = await import('#state-machine');
-  const { nodeDisk } = await import('#wal');
-  const { archive, snapshotId, group, folder, onProgress } = to;
-  const file = path.join(folder, `downloaded-${partName(stored.snapshotId, group)}`);
-  await downloadPart(target, stored, file, (at) =>
-    onProgress(`group ${group}: downloading the snapshot, ${at + 1} of ${stored.pieces.length}`),
+export async function buildFromBackup(
+  request: BackupRequest,
+  building: string,
+  { terminal, bar }: Pick<Restore, 'terminal' | 'bar'>,
+): Promise<Restored> {
+  const { from, nodeId, keepErased } = request;
+  bar.show('reading the list of objects', 0);
+  const backup = await openBackup(from, terminal.environment);
+  const restore = { request, backup, terminal, bar };
+  const choice = await chooseHistory(backup, request);
+  // The folder is removed with everything that remains in it, also after a crash.
+  const into = path.join(building, 'backup');
+  const { point, snapshotId, indexes } = await downloadIntact(restore, choice, into);
+  const record = await snapshotIn(into, snapshotId);
+  const skippedEntries = terminal.environment['RAFT_SKIP_ENTRIES'];
+  const plan = await planRestore(
+    {
+      dataDir: into,
+      record,
+      nodeId,
+      skippedEntries,
+      keepErased,
+      target: { kind: 'latest' },
+      isOwnState: false,
+      ignoreDamagedLog: false,
+    },
+    () => undefined,
   );
-  // A file contains the id of its snapshot, so a part of another snapshot is written again.
-  const writer = stored.snapshotId === snapshotId ? undefined : archive.begin(snapshotId, group);
-  const { part, bytes } = await readPart({
-    ...{ disk: nodeDisk, path: file, digest: sha256 },
-    onPiece: (piece) => writer?.write({ bytes: piece, rows: [...rowsOfPiece(piece)].length, isLast: false }),
-  });
-  await (writer ? rm(file) : rename(file, `${path.join(folder, partName(snapshotId, group))}.tmp`));
-  return writer?.finish(part) ?? { ...part, bytes };
+  bar.end();
+  terminal.out(await explainChoice(from, choice, point));
+  const moment = { timeMs: point.timeMs, indexes };
+  const laterErasures = await findLaterErasures(restore, choice.chosen, moment);
+  const restored = await buildRestored(
+    {
+      ...plan,
+      record: { ...record, missing: point.gaps.missing },
+      backup: { laterErasures, isNodeKnown: point.node !== undefined },
+    },
+    building,
+    { nowMs: terminal.nowMs(), onProgress: (what, share) => bar.show(what, share) },
+  );
+  expectAcceptable(restored, choice.chosen, request);
+  return restored;
 }
 
-type Append = (write: LogWrite) => Promise<void>;
-
-async function inNewLog(dir: string, fill: (append: Append) => Promise<void>): Promise<void> {
-  const { openLog } = await import('#wal');
-  let fail: (error: Error) => void = () => undefined;
-  const failed = new Promise<never>((_, reject) => (fail = reject));
-  failed.catch(() => undefined);
-  const log = await openLog({ dir, lowWaterBytes: 0, onFatal: (error) => fail(error) });
-  await fill((write) => Promise.race([failed, new Promise<void>((resolve) => log.append([write], resolve))]));
-  await Promise.race([failed, log.close()]);
+/** Continues without each corrupt object, as if it were missing. An earlier base and the log may replace it. */
+async function downloadIntact(
+  { request, backup: { target }, terminal, bar }: Restore,
+  choice: Choice,
+  into: string,
+): Promise<Downloaded & { readonly point: RestorePoint }> {
+  const { BackupCorruption, RestorePoints } = await import('#backup');
+  const corrupt = new Set<string>();
+  for (let { points } = choice.chosen; ; points = await RestorePoints.read(target, choice.chosen, corrupt)) {
+    const point = await restorePoint(points, choice, request);
+    const onProgress = (what: string): void => bar.show(what, 0);
+    try {
+      return { point, ...(await downloadPoint(target, point, { into, atMs: request.atMs, onProgress })) };
+    } catch (error) {
+      if (!(error instanceof BackupCorruption) || corrupt.has(error.key)) throw error;
+      corrupt.add(error.key);
+      bar.end();
+      terminal.err(`corrupt: ${error.message}\n`);
+      await rm(into, { recursive: true, force: true });
+    }
+  }
 }
 
-/** Writes the entries of a group after its base, up to the last one or to a time. */
-async function downloadLog(
-  target: BackupTarget,
-  { stored, base: { index }, through }: Run,
-  to: { readonly part: SnapshotPart | undefined; readonly atMs: number | undefined; readonly append: Append },
-): Promise<void> {
-  const { part, atMs = Infinity, append } = to;
-  const { entryTime, storedEntries } = await import('#backup');
-  // A group without a part is built from its whole log.
-  const term = part?.term ?? (1 as Term);
-  const { group } = stored;
-  const hardState = { term, vote: NO_MEMBER, commit: index };
-  await append({ group, reset: { index, term }, hardState, entries: [] });
-  for await (const entries of storedEntries(target, stored, index, through)) {
-    const end = entries.findIndex((entry) => entryTime(entry) > atMs);
-    await append({ group, entries: end < 0 ? entries : entries.slice(0, end) });
-    if (end >= 0) return;
+async function explainChoice(from: string, { chosen, others }: Choice, point: RestorePoint): Promise<string> {
+  const lines = [`restoring ${from} as of ${timeText(point.timeMs)}`, `from ${nameOf(chosen)}`];
+  const losses = await describeLosses(point);
+  if (losses !== '') lines.push(`the backup is incomplete: ${losses}`);
+  if (chosen.lacksCheckpoints)
+    lines.push(
+      'a checkpoint is missing or corrupt, so nothing shows whether the newest objects of the log are all there',
+    );
+  for (const other of others.filter(
+    ({ span }) => span.untilMs >= chosen.span.fromMs && span.fromMs <= point.timeMs,
+  ))
+    lines.push(`${nameOf(other)} has also uploaded in that time; --cluster and --history select it instead`);
+  return `${lines.join('\n')}\n`;
+}
+
+/**
+ * Returns the requests to repeat. Those of other histories are only named: they may be from a practice node, whose test must not
+ * erase real data.
+ */
+async function findLaterErasures(
+  { backup, terminal, bar }: Restore,
+  chosen: History,
+  moment: RestoredMoment,
+): Promise<readonly RequestedErasure[]> {
+  const { laterErasures } = await import('#backup');
+  bar.show('searching for later erasures', 0);
+  const { requests, isComplete } = await laterErasures(backup.target, chosen.stored, moment);
+  const lines = [
+    isComplete
+      ? `repeat the erasures and removals that were requested after ${timeText(chosen.span.untilMs)}, where the backup ends`
+      : 'the log after this time is incomplete: repeat the later erasures and removals that are not named below',
+  ];
+  for (const other of await historiesIn(backup)) {
+    if (other.stored.root === chosen.stored.root || other.span.untilMs <= moment.timeMs) continue;
+    const found = await laterErasures(backup.target, other.stored, {
+      timeMs: moment.timeMs,
+      indexes: new Map(),
+    });
+    const names = [...new Set(found.requests.map(({ command }) => command.ns))];
+    if (names.length > 0)
+      lines.push(
+        `${nameOf(other)} has later erasures or removals, which are not repeated: ${names.join(', ')}`,
+      );
+  }
+  bar.end();
+  terminal.out(`${lines.join('\n')}\n`);
+  return requests;
+}
+
+/** Checks what only the restored meta group can show. */
+function expectAcceptable({ absent, erasures }: Restored, chosen: History, request: BackupRequest): void {
+  if (chosen.lacksCheckpoints && absent.length > 0 && !request.allowIncomplete) {
+    throw new CommandFailure(
+      `the backup of ${nameOf(chosen)} is incomplete: it lacks group ${absent.join(', ')}. To restore what is left, add --allow-incomplete.`,
+    );
+  }
+  const moving = erasures.find(({ result }) => result === 'moving')?.command.ns;
+  if (moving !== undefined) {
+    throw new CommandFailure(
+      `${moving} was moving at that moment, so its later erasure or removal can't be repeated. Choose another time, or add --keep-erased ${moving} and repeat it after the start.`,
+    );
   }
 }

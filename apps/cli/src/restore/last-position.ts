@@ -22,7 +22,7 @@ interface Reached {
  */
 export async function lastPosition(plan: RestorePlan, meta: StateReader): Promise<CommitSeq> {
   const reached = await (plan.isOfThisLog ? reachedByLog(plan, meta) : reachedByState(plan));
-  const isUnknown = reached === undefined || plan.isBackup === true || plan.record.missing !== undefined;
+  const isUnknown = reached === undefined || plan.backup !== undefined || plan.record.missing !== undefined;
   const gap = isUnknown ? UNKNOWN_GAP : reached.isComplete ? 0 : CLUSTER_GAP;
   const snapshot = Math.max(...plan.record.parts.map(({ commitSeq }) => commitSeq));
   return (Math.max(snapshot, reached?.position ?? 0) + gap) as CommitSeq;

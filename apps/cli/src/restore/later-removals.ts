@@ -1,10 +1,10 @@
 import { EntryKind, type GroupId, type LogIndex, META_GROUP } from '#contracts';
-import type { RequestedRemoval } from '#replication';
+import type { RequestedErasure } from '#replication';
 import type { StateReader } from '#state-machine';
 import { nodeStates, openNodeLog } from '../data/stored-groups';
 import type { RestorePlan } from './restore-plan';
 
-type Removals = Map<string, RequestedRemoval>;
+type Removals = Map<string, RequestedErasure>;
 /** Returns the last entry of a group that the restore includes. */
 type RestoredIndex = (group: GroupId) => number;
 
@@ -15,10 +15,10 @@ type RestoredIndex = (group: GroupId) => number;
 export async function laterRemovals(
   plan: RestorePlan,
   restored: ReadonlyMap<GroupId, StateReader>,
-): Promise<Removals> {
+): Promise<readonly RequestedErasure[]> {
   const { identity, record, target } = plan;
   const removals: Removals = new Map();
-  if (target.kind === 'latest' || identity?.clusterId !== record.clusterId) return removals;
+  if (target.kind === 'latest' || identity?.clusterId !== record.clusterId) return [];
   const { readApplied } = await import('#state-machine');
   const restoredIndex: RestoredIndex = (group) => {
     const state = restored.get(group);
@@ -28,7 +28,7 @@ export async function laterRemovals(
   // A corrupt state is a usual reason for a restore.
   await addFromStates(removals, plan, restoredIndex).catch(() => undefined);
   if (plan.log.size > 0) await addFromLog(removals, plan, restoredIndex);
-  return removals;
+  return [...removals.values()];
 }
 
 async function addFromStates(
@@ -40,7 +40,11 @@ async function addFromStates(
   for await (const [group, state] of nodeStates(dataDir)) {
     if (readApplied(state).appliedIndex <= restoredIndex(group)) continue;
     for (const { ns, erasure } of pendingErasures(state))
-      if (erasure.isRemoval) removals.set(ns, { provenance: erasure.provenance, tsMs: erasure.startedMs });
+      if (erasure.isRemoval)
+        removals.set(ns, {
+          command: { kind: 'removal', ns, provenance: erasure.provenance },
+          tsMs: erasure.startedMs,
+        });
   }
 }
 
@@ -49,16 +53,15 @@ async function addFromLog(
   { dataDir }: RestorePlan,
   restoredIndex: RestoredIndex,
 ): Promise<void> {
-  const { removalIn } = await import('#codec');
+  const { erasureIn } = await import('#codec');
   const reader = await openNodeLog(dataDir);
   try {
     for (const [group, { floorIndex, lastIndex }] of reader.groups) {
       const first = Math.max(floorIndex, restoredIndex(group)) + 1;
       if (first > lastIndex) continue;
       for (const { kind, data } of reader.entries(group, first as LogIndex)) {
-        const removal = kind === EntryKind.normal ? removalIn(data) : undefined;
-        if (removal && removal.ends === undefined)
-          removals.set(removal.ns, { provenance: removal.provenance, tsMs: removal.tsMs });
+        const request = kind === EntryKind.normal ? erasureIn(data) : undefined;
+        if (request?.command.kind === 'removal') removals.set(request.command.ns, request);
       }
     }
   } finally {

@@ -1,5 +1,5 @@
 import path from 'node:path';
-import type { BackupTarget, RestorePoints } from '#backup';
+import type { BackupTarget, History } from '#backup';
 import { parseDurationMs, parseSwitch, unquoted } from '#contracts';
 import { CommandFailure } from '../terminal';
 
@@ -28,15 +28,21 @@ export async function openBackup(from: string, environment: NodeJS.ProcessEnv): 
   return { target, keys };
 }
 
-/** Yields the clusters in the order in which a restore of a moment prefers them. */
-export async function* clustersIn(
+/** Returns the histories of a cluster or with an id, or all of them, by their last upload, newest first. */
+export async function historiesIn(
   { target, keys }: OpenedBackup,
-  atMs = Infinity,
-): AsyncGenerator<{ readonly clusterId: string; readonly points: RestorePoints }> {
-  const { RestorePoints, clustersInOrder } = await import('#backup');
-  for (const cluster of await clustersInOrder(target, keys, atMs))
-    yield { clusterId: cluster.clusterId, points: await RestorePoints.read(target, cluster) };
+  only: { readonly cluster?: string | undefined; readonly history?: string | undefined } = {},
+): Promise<readonly History[]> {
+  const { catalogOf, historiesInOrder } = await import('#backup');
+  const selected = catalogOf(keys).filter(
+    ({ clusterId, history }) =>
+      clusterId === (only.cluster ?? clusterId) && history === (only.history ?? history),
+  );
+  return historiesInOrder(target, selected);
 }
+
+export const nameOf = ({ stored }: History): string =>
+  `cluster ${stored.clusterId}, history ${stored.history}`;
 
 export const timeText = (ms: number): string => new Date(ms).toISOString();
 

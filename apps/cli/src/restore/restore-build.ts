@@ -12,8 +12,10 @@ import {
 import type {
   LostGroup,
   NodeIdentity,
-  RepeatedRemoval,
+  RepeatedErasure,
+  RequestedErasure,
   RestoredGroup,
+  RestoredSelf,
   StateStore,
   RolledState,
   RollTarget,
@@ -38,7 +40,10 @@ export interface Restored {
   readonly lost: readonly LostGroup[];
   /** The groups that the snapshot or the backup should have had. */
   readonly missing: readonly GroupId[];
-  readonly removals: readonly RepeatedRemoval[];
+  /** The groups that a backup lacks although its region had a replica of them. */
+  readonly absent: readonly GroupId[];
+  readonly erasures: readonly RepeatedErasure[];
+  readonly skippedErasures: readonly RequestedErasure[];
 }
 
 /** The log of a new group begins after this entry. */
@@ -62,8 +67,16 @@ export async function buildRestored(
   options: { readonly nowMs: number; readonly onProgress: OnProgress },
 ): Promise<Restored> {
   const { RocksStateStores, IdentityFile } = await import('#storage');
-  const { alignHomes, beginAlone, beginLost, homeGroupsIn, lostGroups, repeatRemovals, takeOverMeta } =
-    await import('#replication');
+  const {
+    alignHomes,
+    beginAlone,
+    beginLost,
+    groupsInRegion,
+    homeGroupsIn,
+    lostGroups,
+    repeatErasures,
+    takeOverMeta,
+  } = await import('#replication');
   const { record } = plan;
   const memory = { ...STATE_MEMORY, shares: Math.max(1, record.parts.length - 1) };
   const stores = new RocksStateStores({ folder: path.join(building, 'groups'), memory });
@@ -75,20 +88,15 @@ export async function buildRestored(
     const rounds = await erasureRounds(states);
     const rolled = await rollAll(plan, states, options.onProgress);
     // The log of a backup has both the erased objects and their erasure, which the restored node doesn't repeat.
-    if (plan.isBackup === true && (await erasureRounds(states)) > rounds) await dropDeletedRows(states);
-    const later = await laterRemovals(plan, opened);
+    if (plan.backup && (await erasureRounds(states)) > rounds) await dropDeletedRows(states);
+    const later = plan.backup?.laterErasures ?? (await laterRemovals(plan, opened));
+    const isSkipped = ({ command }: RequestedErasure): boolean => plan.keepErased.includes(command.ns);
     const meta = opened.get(META_GROUP) as StateStore;
     const identities = new IdentityFile(building);
     const incarnation = await identities.incarnation();
-    const name = (plan.nodeId ?? plan.identity?.name ?? record.node.name) as NodeName;
-    const before = plan.identity?.founders.find((founder) => founder.name === name);
-    const self = {
-      name,
-      region: before?.region ?? record.node.region,
-      host: before?.host ?? '127.0.0.1',
-      port: before?.port ?? DEFAULT_PEER_PORT,
-      incarnation,
-    };
+    const self = { ...(await restoredSelf(plan, opened)), incarnation };
+    const expected = plan.backup ? groupsInRegion(meta, self.region) : [];
+    const absent = expected.filter((group) => !opened.has(group));
     const known = plan.identity?.member ?? record.node.member;
     const timeMs = options.nowMs;
     const lost = lostGroups(meta, new Set(opened.keys()), self.region);
@@ -100,7 +108,8 @@ export async function buildRestored(
     const member = takeOverMeta(meta, { ...self, member: known }, { digest: sha256, timeMs });
     const homeGroups = homeGroupsIn(meta) ?? Math.max(1, ...opened.keys());
     alignHomes(opened, homeGroups);
-    const removals = repeatRemovals(opened, later, { homeGroups, digest: sha256 });
+    const repeated = later.filter((request) => !isSkipped(request));
+    const erasures = repeatErasures(opened, repeated, { homeGroups, digest: sha256 });
     const groups: RestoredGroup[] = [];
     for (const [group, store] of opened) {
       groups.push(beginAlone(store, group, { member, lastSeq }));
@@ -110,7 +119,7 @@ export async function buildRestored(
     const identity: NodeIdentity = {
       clusterId: randomBytes(16).toString('hex'),
       member,
-      name,
+      name: self.name,
       incarnation,
       founders: [{ ...self, member }],
       founder: true,
@@ -118,10 +127,40 @@ export async function buildRestored(
       homeGroups,
     };
     await identities.save(identity);
-    return { identity, groups, rolled, lost, removals, missing: record.missing ?? [] };
+    const skippedErasures = later.filter(isSkipped);
+    return {
+      identity,
+      groups,
+      rolled,
+      lost,
+      absent,
+      erasures,
+      skippedErasures,
+      missing: record.missing ?? [],
+    };
   } finally {
     for (const store of opened.values()) await store.close();
   }
+}
+
+/** Returns the name, the region and the address of the restored node. */
+async function restoredSelf(
+  { nodeId, identity, record, backup }: RestorePlan,
+  opened: ReadonlyMap<GroupId, StateStore>,
+): Promise<Omit<RestoredSelf, 'member' | 'incarnation'>> {
+  const { presumedUploader } = await import('#replication');
+  const meta = opened.get(META_GROUP) as StateStore;
+  const presumed =
+    backup?.isNodeKnown === false ? presumedUploader(meta, [...opened.keys()], nodeId) : undefined;
+  const source = presumed ?? record.node;
+  const name = (nodeId ?? identity?.name ?? source.name) as NodeName;
+  const before = identity?.founders.find((founder) => founder.name === name);
+  return {
+    name,
+    region: before?.region ?? source.region,
+    host: before?.host ?? '127.0.0.1',
+    port: before?.port ?? DEFAULT_PEER_PORT,
+  };
 }
 
 /** Returns a number that grows whenever a group begins or completes a round of erasures. */
@@ -159,7 +198,7 @@ async function loadPart(
 
 /** Returns the state of the meta group. Fails if the snapshot lacks it, or lacks the parts of one of the node's shards. */
 async function metaOfComplete(
-  { record, isOwnState, isBackup }: RestorePlan,
+  { record, isOwnState, backup }: RestorePlan,
   opened: ReadonlyMap<GroupId, StateStore>,
 ): Promise<StateStore> {
   const { groupsInShards } = await import('#replication');
@@ -171,7 +210,7 @@ async function metaOfComplete(
   const missing = groupsInShards(meta, record.node.name).find(
     (group) => !opened.has(group) && !record.missing?.includes(group),
   );
-  if (missing === undefined || isOwnState || isBackup === true) return meta;
+  if (missing === undefined || isOwnState || backup !== undefined) return meta;
   throw new CommandFailure(
     `the snapshot is incomplete: group ${missing} is missing. If you copied the data folder, include its folder shards; otherwise use another snapshot.`,
   );

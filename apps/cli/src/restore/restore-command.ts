@@ -1,15 +1,17 @@
 import path from 'node:path';
 import { Command, Option } from 'commander';
-import { META_GROUP, commitSeq, readTime } from '#contracts';
-import type { LostGroup, RepeatedRemoval, RollTarget, SnapshotRecord } from '#replication';
+import { commitSeq, readTime } from '#contracts';
+import type { RollTarget, SnapshotRecord } from '#replication';
 import { withoutCorruptParts } from '../data/check-parts';
 import { lockData, expectStopped, exists, snapshotIn } from '../data/data-folder';
 import { withLock } from '../data/folder-changes';
 import { expectComplete, gapsText } from '../data/incomplete';
 import { CommandFailure, type Terminal, UsageError } from '../terminal';
-import { downloadBackup } from './from-backup';
+import { buildFromBackup } from './from-backup';
+import { ProgressBar } from './progress-bar';
 import { type Restored, buildRestored } from './restore-build';
 import { identityIn, planRestore, type RestorePlan } from './restore-plan';
+import { explainRestored } from './restored-report';
 import { withStateSnapshot } from './state-snapshot';
 
 interface TargetOptions {
@@ -23,6 +25,9 @@ interface RestoreOptions extends TargetOptions {
   readonly from?: string;
   readonly ns?: string;
   readonly at?: string;
+  readonly cluster?: string;
+  readonly history?: string;
+  readonly keepErased?: readonly string[];
   readonly snapshotId?: string;
   readonly nodeId?: string;
   readonly ignoreDamagedLog?: true;
@@ -43,12 +48,18 @@ the command restores the node's own state and its complete log: use this if the 
 other nodes acknowledged without this node are then lost. On a terminal the command asks for confirmation unless --yes is
 given.
 
-A snapshot that was taken while a group was unavailable needs --allow-incomplete, and so does a moment of a backup that
-some groups don't reach. The command names these groups.
+A snapshot that was taken while a group was unavailable needs --allow-incomplete. So does a backup that has lost objects, and
+a moment of a backup that some groups don't reach. The command names these groups.
 
 With --from, nothing but a backup is needed: a bucket, or a folder. Credentials, region and endpoint of S3 are read from the
 usual variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
 \`agentstate backup list\` shows the times that --at accepts.
+
+A backup can have several clusters, and several histories of each. By default, the command restores the one that has uploaded
+last, or the one that has the moment of --at. If that is ambiguous, it lists the choices for --cluster and --history.
+
+Erasures and removals that the backup records after the restored moment are repeated. To undo a mistaken one, name its
+namespace with --keep-erased.
 
 Examples:
   $ agentstate restore --data-dir ./data
@@ -58,6 +69,8 @@ Examples:
   $ agentstate restore --data-dir ./data --snapshot-id snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z --to-seq 12345 --yes
   $ agentstate restore --data-dir ./data --from s3://agentstate-backups/production
   $ agentstate restore --data-dir ./data --from /mnt/backups --at 2026-11-23T09:00:00Z
+  $ agentstate restore --data-dir ./data --from /mnt/backups --cluster 9b081d4090ffae8c90c4bcf5830bd725 --history 1
+  $ agentstate restore --data-dir ./data --from /mnt/backups --at 2026-11-23T09:00:00Z --keep-erased customers
 `;
 
 export function restoreCommand(terminal: Terminal): Command {
@@ -67,6 +80,13 @@ export function restoreCommand(terminal: Terminal): Command {
     .option('--snapshot-id <id>', 'snapshot to start from (default: the current state of the node)')
     .option('--from <location>', 'restore from a backup: s3://bucket/prefix, or a folder')
     .option('--at <time>', 'moment to restore from the backup (RFC 3339; default: its end)')
+    .option('--cluster <id>', 'cluster to restore from the backup')
+    .option('--history <id>', 'history of that cluster to restore')
+    .option(
+      '--keep-erased <namespace>',
+      "don't repeat the later erasures or the removal of this namespace (repeatable)",
+      (ns: string, earlier: readonly string[] = []) => [...earlier, ns],
+    )
     .option('--to-seq <position>', 'roll forward to this commit_seq, inclusive')
     .option(
       '--ns <namespace>',
@@ -93,14 +113,16 @@ export function restoreCommand(terminal: Terminal): Command {
 
 async function restore(options: RestoreOptions, terminal: Terminal): Promise<void> {
   if (options.at !== undefined) throw new UsageError('--at requires --from; for a snapshot, use --to-time');
-  const { dataDir, snapshotId, ns, nodeId, ignoreDamagedLog = false } = options;
+  if ((options.cluster ?? options.history) !== undefined)
+    throw new UsageError('--cluster and --history require --from');
+  const { dataDir, snapshotId, ns, nodeId, keepErased = [], ignoreDamagedLog = false } = options;
   const isOwnState = snapshotId === undefined;
   const target = isOwnState ? targetOfState(options) : readTarget(options);
   await expectStopped(dataDir);
   await completeInterruptedRestore(dataDir, terminal);
   const bar = new ProgressBar(terminal);
   const skippedEntries = terminal.environment['RAFT_SKIP_ENTRIES'];
-  const request = { dataDir, target, ns, nodeId, ignoreDamagedLog, isOwnState, skippedEntries };
+  const request = { dataDir, target, ns, nodeId, ignoreDamagedLog, isOwnState, skippedEntries, keepErased };
   const approve = async (record: SnapshotRecord): Promise<RestorePlan> => {
     if (options.allowIncomplete !== true) await expectComplete(record);
     const plan = await planRestore({ record: withoutCorruptParts(record), ...request }, (bytes) =>
@@ -116,19 +138,24 @@ async function restore(options: RestoreOptions, terminal: Terminal): Promise<voi
   const named = isOwnState ? undefined : await approve(await snapshotIn(dataDir, snapshotId));
   const build = async (building: string): Promise<Restored> => {
     const from = (plan: RestorePlan): Promise<Restored> =>
-      buildRestored(plan, building, progressOn(bar, terminal));
+      buildRestored(plan, building, {
+        nowMs: terminal.nowMs(),
+        onProgress: (what, share) => bar.show(what, share),
+      });
     if (named) return from(named);
     const node = { dataDir, nodeId, identity: await identityIn(dataDir), nowMs: terminal.nowMs() };
     return withStateSnapshot(node, (record) => approve(record).then(from));
   };
   const { kept, restored } = await replace(dataDir, terminal, build).finally(() => bar.end());
-  terminal.out(explainRestored(restored, kept));
+  report(restored, kept, keepErased, terminal);
 }
 
 async function restoreBackup(from: string, options: RestoreOptions, terminal: Terminal): Promise<void> {
-  const { dataDir, snapshotId, toSeq, toTime, to, at } = options;
+  const { dataDir, snapshotId, toSeq, toTime, to, at, cluster, history, keepErased = [] } = options;
   if ([snapshotId, toSeq, toTime, to].some((one) => one !== undefined)) {
-    throw new UsageError('--from can only be combined with --at, --node-id, --allow-incomplete and --yes');
+    throw new UsageError(
+      '--from can only be combined with --at, --cluster, --history, --keep-erased, --node-id, --allow-incomplete and --yes',
+    );
   }
   const atMs = at === undefined ? undefined : timeOption(at, '--at');
   if (await exists(dataDir)) await expectStopped(dataDir);
@@ -136,35 +163,22 @@ async function restoreBackup(from: string, options: RestoreOptions, terminal: Te
   await confirm(options, terminal);
   const nodeId = options.nodeId ?? (await identityIn(dataDir))?.name;
   const bar = new ProgressBar(terminal);
-  const build = async (building: string): Promise<Restored> => {
-    // The folder is removed with everything that remains in it, also after a crash.
-    const into = path.join(building, 'backup');
-    const { snapshotId, timeMs, gaps } = await downloadBackup({
-      ...{ from, atMs, into, environment: terminal.environment },
-      allowIncomplete: options.allowIncomplete === true,
-      onProgress: (what) => bar.show(what, 0),
-    });
-    const record = await snapshotIn(into, snapshotId);
-    const plan = await planRestore(
-      {
-        ...{ dataDir: into, record, nodeId, isBackup: true, isOwnState: false, ignoreDamagedLog: false },
-        ...{ target: { kind: 'latest' }, skippedEntries: terminal.environment['RAFT_SKIP_ENTRIES'] },
-      },
-      () => undefined,
-    );
-    bar.end();
-    terminal.out(`restoring ${from} as of ${new Date(timeMs).toISOString()}\n`);
-    terminal.out('repeat the erasures and removals that were requested after this time\n');
-    const { describeGaps, groupsOfGaps } = await import('#replication');
-    if (groupsOfGaps(gaps).length > 0) terminal.out(`the backup is incomplete: ${describeGaps(gaps)}\n`);
-    return buildRestored(
-      { ...plan, record: { ...record, missing: gaps.missing } },
-      building,
-      progressOn(bar, terminal),
-    );
-  };
+  const allowIncomplete = options.allowIncomplete === true;
+  const request = { from, atMs, cluster, history, nodeId, keepErased, allowIncomplete };
+  const build = (building: string): Promise<Restored> =>
+    buildFromBackup(request, building, { terminal, bar });
   const { kept, restored } = await replace(dataDir, terminal, build).finally(() => bar.end());
+  report(restored, kept, keepErased, terminal);
+}
+
+function report(restored: Restored, kept: string, keepErased: readonly string[], terminal: Terminal): void {
   terminal.out(explainRestored(restored, kept));
+  for (const ns of keepErased) {
+    if (!restored.skippedErasures.some(({ command }) => command.ns === ns))
+      terminal.err(
+        `--keep-erased ${ns} had no effect: that namespace has no later erasure or removal to repeat\n`,
+      );
+  }
 }
 
 function targetOfState({ toSeq, toTime }: RestoreOptions): RollTarget {
@@ -236,11 +250,6 @@ async function replace(
   });
 }
 
-const progressOn = (bar: ProgressBar, terminal: Terminal): Parameters<typeof buildRestored>[2] => ({
-  nowMs: terminal.nowMs(),
-  onProgress: (what, share) => bar.show(what, share),
-});
-
 function explainPlan(plan: RestorePlan): string {
   const { record, identity, target, dataDir, damagedLog, isOwnState } = plan;
   const where = {
@@ -264,72 +273,4 @@ function explainPlan(plan: RestorePlan): string {
     ...(damagedLog === undefined ? [] : [`the log is corrupt and is ignored: ${damagedLog}`]),
     '',
   ].join('\n');
-}
-
-function explainRestored(restored: Restored, kept: string): string {
-  const { identity, groups, rolled, lost, missing, removals } = restored;
-  const data = groups.filter(({ group }) => group !== META_GROUP);
-  return [
-    ...rolled.map(
-      ({ group, entries, commitSeq, timeMs }) =>
-        `group ${group}: applied ${entries} log entries, up to position ${commitSeq} at ${new Date(timeMs).toISOString()}`,
-    ),
-    ...lost.filter(({ isEmpty }) => !isEmpty).map((one) => explainLost(one, missing.includes(one.group))),
-    ...removals.map(explainRemoval),
-    `restored node ${identity.name} as the only node of the new cluster ${identity.clusterId}`,
-    ...data.map(({ group, commitSeq }) => `group ${group} continues at position ${commitSeq + 1}`),
-    `the old data is in ${kept}`,
-    '',
-  ].join('\n');
-}
-
-function explainRemoval({ ns, hasBegun }: RepeatedRemoval): string {
-  return hasBegun
-    ? `the removal of ${ns} was requested after this moment, and continues`
-    : `the removal of ${ns} can't continue; repeat it after the start: agentstate namespaces remove ${ns}`;
-}
-
-const EARLIER_MOMENT =
-  '  to get its data, restore an earlier moment; for a backup, choose one from `agentstate backup list` and pass --at';
-
-function explainLost(lost: LostGroup, isMissing: boolean): string {
-  const { group, namespaces, patterns, isAllowed, isDefault, isGivenUp } = lost;
-  const others = isDefault ? ['its namespaces without settings'] : [];
-  const what = [...namespaces, ...patterns, ...others].join(', ');
-  const after = isAllowed
-    ? 'these namespaces are now empty'
-    : 'these namespaces are unavailable, because they are pinned to other regions';
-  const effect = what === '' ? 'it served no namespace' : `${after}: ${what}`;
-  if (isGivenUp)
-    return `group ${group} had been given up, for example by an earlier restore; ${effect}\n${EARLIER_MOMENT}`;
-  const why = isMissing ? 'was unavailable and is missing' : 'had no replica on this node';
-  return `group ${group} ${why}; ${effect}`;
-}
-
-const WIDTH = 30;
-const REDRAW_MS = 100;
-
-/** Draws a progress bar on one line if the program runs in a terminal. */
-class ProgressBar {
-  private drawnMs = 0;
-  private isDrawn = false;
-
-  constructor(private readonly terminal: Terminal) {}
-
-  show(what: string, share: number): void {
-    const { terminal } = this;
-    if (terminal.person === undefined) return;
-    const nowMs = terminal.nowMs();
-    if (share < 1 && nowMs < this.drawnMs + REDRAW_MS) return;
-    this.drawnMs = nowMs;
-    this.isDrawn = true;
-    const full = Math.round(Math.min(1, share) * WIDTH);
-    const percent = String(Math.floor(Math.min(1, share) * 100)).padStart(3);
-    terminal.err(`\r${'#'.repeat(full)}${'.'.repeat(WIDTH - full)} ${percent} %  ${what.padEnd(24)}`);
-  }
-
-  end(): void {
-    if (this.isDrawn) this.terminal.err('\n');
-    this.isDrawn = false;
-  }
 }

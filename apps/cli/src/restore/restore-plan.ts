@@ -1,7 +1,14 @@
 import { statfs } from 'node:fs/promises';
 import { commandTime } from '#codec';
 import { EntryKind, type GroupId } from '#contracts';
-import type { LogGroupState, NodeIdentity, RollTarget, SnapshotPart, SnapshotRecord } from '#replication';
+import type {
+  LogGroupState,
+  NodeIdentity,
+  RequestedErasure,
+  RollTarget,
+  SnapshotPart,
+  SnapshotRecord,
+} from '#replication';
 import type { LogReader } from '#wal';
 import { type CheckedParts, checkParts, snapshotIdOf } from '../data/check-parts';
 import { exists, foldersIn, snapshotsIn } from '../data/data-folder';
@@ -25,8 +32,8 @@ export interface RestoreRequest {
   readonly skippedEntries: string | undefined;
   /** The snapshot is the node's own state, so the node's log continues it. It is not published yet. */
   readonly isOwnState: boolean;
-  /** The data was downloaded from a backup, which doesn't show how many positions were assigned after it. */
-  readonly isBackup?: boolean;
+  /** The namespaces whose later erasures and removal are not repeated. */
+  readonly keepErased: readonly string[];
 }
 
 /** A restore whose input has been read and verified. */
@@ -43,6 +50,12 @@ export interface RestorePlan extends RestoreRequest {
   readonly rows: number;
   /** Set if a copy has no room. The restored states then get hard links to the value files of the checkpoints. */
   readonly sharesValues: boolean;
+  /** Set if the data was downloaded from a backup, which doesn't show how many positions were assigned after it. */
+  readonly backup?: {
+    readonly laterErasures: readonly RequestedErasure[];
+    /** Without a checkpoint, the node of the snapshot is only a placeholder. */
+    readonly isNodeKnown: boolean;
+  };
 }
 
 /** Space for the log of the restored node: the current segment and the next one. */

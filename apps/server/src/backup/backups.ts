@@ -18,9 +18,9 @@ import { BackupLink, ENGINE } from '../replication';
 import { Shards } from '../shards/shards';
 import { Resharding } from '../whole-node/resharding';
 import { BackupMetrics } from './backup-metrics';
+import { HistoryGate } from './history-gate';
 import { NodeRequests } from './node-requests';
 import { shareOf } from './shares';
-import { Uploader } from './uploader';
 
 /**
  * Copies the cluster to storage outside of it: a named snapshot each day, and in each interval the new entries of the
@@ -59,10 +59,10 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     const target = this.openTarget();
     const shared = { config, engine, logger, signal, failed };
     const isResharding = (): boolean => this.resharding.isRunning;
-    const uploader =
-      target && new Uploader({ target, workFolder, shard: this.shards.own, isResharding, ...shared });
-    if (uploader && link) link.backups = this.requests = new NodeRequests({ target, uploader, ...shared });
-    void this.run(() => this.round(uploader, metrics).catch(failed));
+    const gate =
+      target && new HistoryGate({ target, workFolder, shard: this.shards.own, isResharding, ...shared });
+    if (gate && link) link.backups = this.requests = new NodeRequests({ target, gate, ...shared });
+    void this.run(() => this.round(gate, metrics).catch(failed));
   }
 
   /** The engine stops after this call. Each step checks the signal before it uses the engine. */
@@ -97,16 +97,19 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     for (await pause(); !signal.aborted; await pause()) await round();
   }
 
-  private async round(uploader: Uploader | undefined, metrics: BackupMetrics): Promise<void> {
+  private async round(gate: HistoryGate | undefined, metrics: BackupMetrics): Promise<void> {
     const timeMs = this.engine.time.logMs();
     const view = await this.engine.cluster.view();
     const { own, without } = shareOf(view, this.config);
     this.reportWithoutTarget(without);
     try {
+      const uploader = own.length > 0 ? await gate?.enter(view, own) : gate?.current;
       await uploader?.round(view, own, timeMs);
     } finally {
       // Also after a failure: the alert needs the series of a backup that never succeeds.
-      metrics.show(new Map([...own, ...without].map((group) => [group, uploader?.verifiedMs(group) ?? 0])));
+      metrics.show(
+        new Map([...own, ...without].map((group) => [group, gate?.current?.verifiedMs(group) ?? 0])),
+      );
     }
   }
 

@@ -10,7 +10,8 @@ export interface LocalPart {
 
 export interface BaseUploadOptions {
   readonly target: BackupTarget;
-  readonly clusterId: string;
+  /** See `rootOf`. */
+  readonly root: string;
   readonly group: GroupId;
   readonly snapshots: SnapshotOperations;
   /** Streams a part as a file of rows. Throws if it is corrupt, or is deleted or rewritten in the meantime. */

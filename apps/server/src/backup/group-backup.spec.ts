@@ -1,5 +1,7 @@
 import { randomBytes } from 'node:crypto';
+import { crc32 } from 'node:zlib';
 import { OBJECT_BYTES, listGroup, type BackupTarget } from '#backup';
+import { encodeCommand } from '#codec';
 import { EntryKind, type GroupId, type LogIndex } from '#contracts';
 import type { NodeManifest } from '#replication';
 import { GroupBackup, type GroupBackupOptions } from './group-backup';
@@ -17,21 +19,33 @@ class BackedUpNode {
   duringUpload: (snapshotId: string) => unknown = () => undefined;
   records: { snapshotId: string; createdMs: number; clusterId: string; parts: object[] }[] = [];
   readonly backup: GroupBackup;
-  readonly objects = new Map<string, Uint8Array>();
-  private readonly log = [Buffer.alloc(0), Buffer.alloc(0)];
+  readonly lost = jest.fn();
+  log = [Buffer.alloc(0), Buffer.alloc(0)];
   private readonly target: BackupTarget = {
     put: (key, bytes) => Promise.resolve(void this.objects.set(key, Buffer.from(bytes))),
     get: (key) => Promise.resolve(this.objects.get(key)!),
     list: (prefix) => Promise.resolve([...this.objects.keys()].filter((key) => key.startsWith(prefix))),
+    describe: async (prefix, after = '') =>
+      (await this.target.list(prefix))
+        .filter((key) => key > after)
+        .map((key) => ({
+          key,
+          bytes: this.objects.get(key)!.length,
+          version: `${crc32(this.objects.get(key)!)}`,
+        })),
     remove: (key) => Promise.resolve(void this.objects.delete(key)),
   };
 
-  constructor(skipped: number[] = []) {
+  constructor(
+    options: Partial<GroupBackupOptions> = {},
+    readonly objects = new Map<string, Uint8Array>(),
+  ) {
     this.backup = new GroupBackup({
       target: this.target,
-      clusterId: CLUSTER,
+      root: CLUSTER,
       group: GROUP,
-      skipped,
+      skipped: [],
+      onLost: this.lost,
       retentionMs: 30 * 24 * HOUR_MS,
       keptFromMs: () => -1,
       nowMs: () => this.nowMs,
@@ -40,24 +54,48 @@ class BackedUpNode {
       snapshots: {
         manifest: () => this.manifest,
         isIntact: () => true,
+        committed: () => this.log.length - 1,
         entries: (_: GroupId, after: number) => [
           { index: after + 1, term: 1, kind: EntryKind.normal, data: this.log[after + 1] },
         ],
       },
+      ...options,
     } as unknown as GroupBackupOptions);
   }
 
-  get manifest(): NodeManifest {
-    const groups = [{ group: GROUP, firstIndex: this.firstIndex }];
-    return { clusterId: CLUSTER, groups, snapshots: this.records } as unknown as NodeManifest;
+  /** Returns another process with a copy of this node's data, which uploads to the same target. */
+  copy(options?: Partial<GroupBackupOptions>): BackedUpNode {
+    const copy = new BackedUpNode(options, this.objects);
+    copy.log = [...this.log];
+    copy.records = [...this.records];
+    return copy;
   }
 
-  append(bytes = 1): LogIndex {
+  async write(entries: number): Promise<LogIndex> {
+    for (let count = 0; count < entries; count++) this.append(16);
+    await this.backup.confirm();
+    const last = (this.log.length - 1) as LogIndex;
+    await this.backup.uploadLog(last);
+    return last;
+  }
+
+  get manifest(): NodeManifest {
+    const groups = [{ group: GROUP, firstIndex: this.firstIndex, applied: this.log.length - 1 }];
+    return {
+      clusterId: CLUSTER,
+      groups,
+      closedGroups: [],
+      snapshots: this.records,
+    } as unknown as NodeManifest;
+  }
+
+  append(bytes = 8): LogIndex {
     return (this.log.push(randomBytes(bytes)) - 1) as LogIndex;
   }
 
   async snapshot(snapshotId: string, bytes = 1): Promise<void> {
-    const index = this.append();
+    const command = { kind: 'snapshot', snapshotId, createdMs: this.nowMs, groups: [GROUP] } as const;
+    const index = (this.log.push(Buffer.from(encodeCommand(command, this.nowMs))) - 1) as LogIndex;
     const parts = [{ group: GROUP, index, bytes, digest: 'known' }];
     this.records.push({ snapshotId, createdMs: this.nowMs, clusterId: CLUSTER, parts });
     await this.backup.uploadLog(index);
@@ -99,7 +137,7 @@ describe('a snapshot becomes a base', () => {
   });
 
   test('after a skipped entry, and after a gap', async () => {
-    const node = new BackedUpNode([3]);
+    const node = new BackedUpNode({ skipped: [3] });
     await node.snapshot('first');
     node.append();
     await node.snapshot('skip');
@@ -141,4 +179,90 @@ test('erasures interrupt the upload of a base only once, and the log is uploaded
   expect(node.backup.holds('second')).toBe(false);
   const pieces = [...node.objects].filter(([key]) => key.includes('/snapshots/'));
   expect(Buffer.concat(pieces.map(([, bytes]) => bytes)).equals(node.rows)).toBe(true);
+});
+
+/** Goal: a node only continues objects that its own log leads to. Method: two copies of a node share a target. */
+describe('a copy of a node', () => {
+  async function putBack(options?: Partial<GroupBackupOptions>) {
+    const original = new BackedUpNode();
+    await original.write(3);
+    const copy = original.copy(options);
+    await original.write(5);
+    return { copy, keys: [...original.objects.keys()] };
+  }
+
+  test.each([0, 4, 5, 9])('diverges, and uploads nothing, after %i entries of its own', async (entries) => {
+    const { copy, keys } = await putBack();
+    await expect(copy.write(entries)).rejects.toThrow('does not continue its backup');
+    await expect(copy.backup.uploadLog(copy.append())).rejects.toThrow('does not continue its backup');
+    expect([copy.backup.hasDiverged, [...copy.objects.keys()]]).toEqual([true, keys]);
+  });
+
+  test.each([
+    ['diverges if another copy has claimed the history', true],
+    ['continues after a gap otherwise', false],
+  ])('whose log is trimmed %s', async (_, isSuspect) => {
+    const { copy } = await putBack({ isSuspect });
+    for (let count = 0; count < 9; count++) copy.firstIndex = copy.append() + 1;
+    await copy.write(1).catch(() => undefined);
+    expect(copy.backup.hasDiverged).toBe(isSuspect);
+  });
+
+  test('continues if it has all stored entries, and then makes the original diverge', async () => {
+    const original = new BackedUpNode();
+    await original.write(3);
+    const copy = original.copy({ isSuspect: true });
+    expect(copy.backup.restores(await copy.write(2))).toBe(true);
+    await expect(original.write(2)).rejects.toThrow('does not continue its backup');
+  });
+
+  test('diverges from a base whose log is deleted', async () => {
+    const original = new BackedUpNode();
+    const copy = original.copy();
+    await original.snapshot('lost');
+    for (const key of original.objects.keys()) if (key.includes('/log/')) original.objects.delete(key);
+    await expect(copy.snapshot('own')).rejects.toThrow('does not continue its backup');
+  });
+});
+
+/** Goal: the next round notices what others do to the objects of the newest moment, and repairs it. */
+describe('an object of the log', () => {
+  async function withSegment() {
+    const node = new BackedUpNode();
+    await node.write(2);
+    const last = await node.write(2);
+    await node.backup.confirm();
+    const [key, bytes] = [...node.objects][0]!;
+    return { node, last, key, bytes };
+  }
+
+  test('that is deleted is reported, and uploaded again', async () => {
+    const { node, last, key } = await withSegment();
+    node.objects.delete(key);
+    await node.backup.confirm();
+    expect([node.backup.restores(last), node.lost.mock.calls]).toEqual([false, [[[]]]]);
+    expect(node.backup.restores(await node.write(0))).toBe(true);
+  });
+
+  test.each(['cut', 'replaced by that of another history'])(
+    'that is %s is deleted, and uploaded again',
+    async (how) => {
+      const { node, key, bytes } = await withSegment();
+      node.objects.set(key, how === 'cut' ? bytes.subarray(0, -1) : (await withSegment()).bytes);
+      await node.backup.confirm();
+      expect(node.backup.objectState).toBe('altered');
+      await node.backup.maintain(node.manifest);
+      expect(node.lost.mock.calls).toEqual([[[key]]]);
+      await node.write(0);
+      expect([node.backup.objectState, Buffer.compare(node.objects.get(key)!, bytes)]).toEqual(['intact', 0]);
+    },
+  );
+
+  test('from an earlier process is read once', async () => {
+    const restarted = (await withSegment()).node.copy();
+    await restarted.backup.confirm();
+    expect(restarted.backup.objectState).toBe('unread');
+    await restarted.backup.maintain(restarted.manifest);
+    expect([restarted.backup.objectState, restarted.lost.mock.calls]).toEqual(['intact', []]);
+  });
 });

@@ -8,6 +8,7 @@ import {
   listGroup,
   prune,
   putVerified,
+  removedBefore,
   segmentKey,
   type StoredGroup,
 } from '#backup';
@@ -15,7 +16,11 @@ import { META_GROUP, type LogEntry, type LogIndex } from '#contracts';
 import type { NodeManifest } from '#replication';
 import { BaseSchedule, type BaseScheduleOptions } from './base-schedule';
 import { BaseUpload, usableParts, type BaseUploadOptions, type LocalPart } from './base-upload';
+import { continuityOf } from './continuity';
+import { addedObjects, hasLostObjects, lowestIndex, prunedThrough } from './listing-changes';
 import { NamespaceRemoval, isRemoved, type NamespaceRemovalOptions } from './namespace-removal';
+import { NeededObjects } from './needed-objects';
+import { Queue } from './queue';
 
 /** Size of log entries that are read from the disk without a break. */
 const READ_BYTES = 512 * 1024;
@@ -25,36 +30,35 @@ export interface GroupBackupOptions extends BaseUploadOptions, BaseScheduleOptio
   /** Returns the start of the retention, or the last moment at which all groups can be restored if that is earlier. */
   readonly keptFromMs: () => Promise<number>;
   readonly nowMs: () => number;
+  /** Whether another copy of the data folder has uploaded, so that a log which can't be compared counts as diverged. */
+  readonly isSuspect: boolean;
+  /** Reports objects that were deleted by others, or that were corrupt and had to be deleted. */
+  readonly onLost: (corruptKeys: readonly string[]) => void;
   readonly removal: Pick<NamespaceRemovalOptions, 'folder' | 'memory' | 'skippedEntries' | 'onCorrupt'>;
-}
-
-/** Runs its tasks one after the other. */
-class Queue {
-  length = 0;
-  private last: Promise<unknown> = Promise.resolve();
-
-  run<Result>(task: () => Promise<Result>): Promise<Result> {
-    this.length++;
-    const result = this.last.then(task).finally(() => this.length--);
-    this.last = result.catch(() => undefined);
-    return result;
-  }
 }
 
 /**
  * One group's data in a target: its bases, which are parts of named snapshots, and its log. All replicas have the same entries, so
  * another node can continue at any time, and two nodes that upload the same group do no harm.
+ *
+ * Invariant: `stored` only has objects that this node has uploaded, or that were listed when its log was found to continue them.
  */
 export class GroupBackup {
+  /** Set for good once the log doesn't continue the stored objects. Nothing is written afterwards. */
+  hasDiverged = false;
   /** The last listing, with the uploads since. */
   private stored: StoredGroup;
   private isListed = false;
+  private isConfirmed = false;
+  /** Set while objects that disappear may have been deleted by this node. */
+  private isDeleting = false;
   /** The end of the log after the last upload. */
   private last: LogIndex | undefined;
   private readonly log = new Queue();
   /** Work on snapshots and old objects. It may take longer than an interval, so the log doesn't wait for it. */
   private readonly slow = new Queue();
   private readonly schedule: BaseSchedule;
+  private readonly needed: NeededObjects;
   private readonly base: BaseUpload;
   private readonly startedMs = performance.now();
   private pruneAtMs = 0;
@@ -63,7 +67,8 @@ export class GroupBackup {
   constructor(private readonly options: GroupBackupOptions) {
     this.stored = { group: options.group, snapshots: [], segments: [], removals: [], leftovers: [] };
     this.schedule = new BaseSchedule(options);
-    this.base = new BaseUpload(options);
+    this.needed = new NeededObjects(options);
+    this.base = new BaseUpload({ ...options, target: this.needed.forUploads });
   }
 
   /** See {@link BaseUpload}. */
@@ -71,10 +76,19 @@ export class GroupBackup {
     return this.base.held === snapshotId;
   }
 
-  /** Lists the target again, and resolves with the last entry that any node has uploaded. */
-  async refresh(): Promise<number> {
-    const { snapshots, segments } = await this.log.run(() => this.list());
-    return Math.max(segments.at(-1)?.last ?? 0, snapshots.at(-1)?.index ?? 0);
+  /** See {@link NeededObjects.state}. */
+  get objectState(): NeededObjects['state'] {
+    return this.needed.state;
+  }
+
+  /** Checks that the target still has the objects of the newest moment, and compares those of other writers with the log. */
+  confirm(): Promise<void> {
+    return this.log.run(() => this.confirmNow());
+  }
+
+  /** Lists all objects again, for a node that doesn't upload the group and so may have missed a removal. */
+  async refresh(): Promise<void> {
+    await this.log.run(() => this.list());
   }
 
   /** Whether the stored objects restore the state after an entry. */
@@ -89,31 +103,33 @@ export class GroupBackup {
 
   /** Whether the moments before an entry are past the retention. */
   hasPruned(index: LogIndex): boolean {
-    return index < (this.lowest ?? 0);
+    return index < (lowestIndex(this.stored) ?? 0);
   }
 
   /** Uploads the entries up to `end` that the target lacks, as far as this node has them. */
   uploadLog(end: LogIndex): Promise<void> {
-    const { target, clusterId, group, snapshots } = this.options;
+    const { root, group, snapshots } = this.options;
     return this.log.run(async () => {
-      // The node that held the group before may have filled a gap.
-      if (!this.isListed || (this.last !== undefined && !this.restores(this.last))) await this.list();
+      if (!this.isConfirmed) await this.confirmNow();
       this.options.signal.throwIfAborted();
       const manifest = await snapshots.manifest();
       const floor = (manifest.groups.find((one) => one.group === group)?.firstIndex ?? Infinity) - 1;
       if (floor === Infinity) throw new Error(`this node does not hold group ${group}`);
       // The moments between the creation of a group and its first snapshot need its log from the beginning.
       const isWhole = group !== META_GROUP && floor <= FIRST_INDEX;
-      const start = this.lowest ?? (isWhole ? undefined : this.newestPart(manifest)?.part.index) ?? floor;
-      let last = Math.max(start, floor, this.removedBefore, FIRST_INDEX) as LogIndex;
+      const start = isWhole
+        ? (prunedThrough(this.stored) ?? floor)
+        : (lowestIndex(this.stored) ?? this.newestPart(manifest)?.part.index ?? floor);
+      let last = Math.max(start, floor, removedBefore(this.stored), FIRST_INDEX) as LogIndex;
       while ((last = endOfLog(this.stored, last)) < end) {
         const next = this.stored.segments.find((segment) => segment.first > last)?.first ?? Infinity;
         const entries = await this.read(last, Math.min(end, next - 1) as LogIndex);
+        const [previous] = last > floor ? await this.read((last - 1) as LogIndex, last) : [];
         const first = (last + 1) as LogIndex;
         last = (last + entries.length) as LogIndex;
-        const key = segmentKey(clusterId, group, first, last);
-        const segment = await encodeSegment(entries);
-        await putVerified(target, key, segment);
+        const key = segmentKey(root, group, first, last);
+        const segment = await encodeSegment(entries, previous);
+        await putVerified(this.needed.forUploads, key, segment);
         this.schedule.count(last, segment.length);
         const segments = [...this.stored.segments, { key, first, last }];
         this.stored = { ...this.stored, segments: segments.sort((left, right) => left.last - right.last) };
@@ -122,13 +138,14 @@ export class GroupBackup {
     });
   }
 
-  /** Uploads the newest snapshot if a base is due, and deletes the objects that are past the retention. */
+  /** Uploads the newest snapshot if a base is due, and deletes the objects that are past the retention or corrupt. */
   async maintain(manifest: NodeManifest): Promise<void> {
     if (this.slow.length > 0) return;
     await this.slow.run(async () => {
       const newest = this.newestPart(manifest);
       const isNew = newest !== undefined && (await this.uploadIfWanted(newest));
       if (isNew || performance.now() >= this.pruneAtMs) await this.prune();
+      await this.deleteCorrupt();
     });
   }
 
@@ -152,22 +169,21 @@ export class GroupBackup {
     const { target, removal } = this.options;
     return this.slow.run(async () => {
       const stored = await this.log.run(() => this.list());
-      if (!isRemoved(stored, ns, before))
-        await new NamespaceRemoval({ ...this.options, ...removal, stored, ns, before }).run();
-      for (const key of (await this.log.run(() => this.list())).leftovers) await target.remove(key);
+      await this.deleting(async () => {
+        if (!isRemoved(stored, ns, before))
+          await new NamespaceRemoval({ ...this.options, ...removal, stored, ns, before }).run();
+        for (const key of (await this.log.run(() => this.list())).leftovers) await target.remove(key);
+      });
     });
   }
 
-  /** The entry after which the oldest object begins. */
-  private get lowest(): LogIndex | undefined {
-    const { snapshots, segments } = this.stored;
-    const lowest = Math.min(snapshots[0]?.index ?? Infinity, (segments[0]?.first ?? Infinity) - 1);
-    return lowest === Infinity ? undefined : (lowest as LogIndex);
-  }
-
-  /** Entries up to this one, and states before it, may contain a namespace that must stay out of the target. */
-  private get removedBefore(): number {
-    return Math.max(0, ...this.stored.removals.map(({ before }) => before));
+  private async confirmNow(): Promise<void> {
+    this.isConfirmed = false;
+    // The node that held the group before may have filled a gap.
+    const mayBeCurrent =
+      this.isListed && !this.hasDiverged && (this.last === undefined || this.restores(this.last));
+    if (!mayBeCurrent || !(await this.needed.match(this.stored))) await this.needed.match(await this.list());
+    this.isConfirmed = true;
   }
 
   private newestPart(manifest: NodeManifest): LocalPart | undefined {
@@ -176,7 +192,7 @@ export class GroupBackup {
 
   private isWanted({ record: { createdMs }, part: { index, bytes } }: LocalPart): boolean {
     const { last = 0 as LogIndex } = this;
-    const isContinued = index >= this.removedBefore && index <= last && this.continues(index, last);
+    const isContinued = index >= removedBefore(this.stored) && index <= last && this.continues(index, last);
     return isContinued && this.schedule.wants(this.stored, { createdMs, index, bytes });
   }
 
@@ -188,23 +204,51 @@ export class GroupBackup {
     return this.isWanted(local) && this.base.run(local, this.stored);
   }
 
-  /** The listings also reveal objects that were deleted by others. */
+  /** The listing also reveals older objects that were deleted by others. */
   private async prune(): Promise<void> {
-    const { target, clusterId, retentionMs, keptFromMs } = this.options;
+    const { target, root, retentionMs, keptFromMs } = this.options;
     const stored = await this.log.run(() => this.list());
     // A leftover that is new may be another node's upload in progress.
     for (const key of stored.leftovers) if (this.leftovers.has(key)) await target.remove(key);
     this.leftovers = new Set(stored.leftovers);
-    if (retentionMs > 0 && (await prune(target, clusterId, stored, await keptFromMs())))
-      await this.log.run(() => this.list());
+    await this.deleting(async () => {
+      if (retentionMs > 0 && (await prune(this.needed.forUploads, root, stored, await keptFromMs())))
+        await this.refresh();
+    });
     this.pruneAtMs = performance.now() + pruneIntervalMs(retentionMs);
   }
 
+  /** The next round uploads the entries again, or a new base. */
+  private async deleteCorrupt(): Promise<void> {
+    const { target, onLost } = this.options;
+    const corrupt = await this.needed.verify(this.stored);
+    if (corrupt.length === 0) return;
+    onLost(corrupt);
+    await this.deleting(async () => {
+      for (const key of corrupt) await target.remove(key);
+      await this.confirm();
+    });
+  }
+
+  private async deleting(work: () => Promise<void>): Promise<void> {
+    this.isDeleting = true;
+    await work().finally(() => (this.isDeleting = false));
+  }
+
   private async list(): Promise<StoredGroup> {
-    const { target, clusterId, group } = this.options;
-    this.stored = await listGroup(target, clusterId, group);
+    const { target, root, group, isSuspect, onLost } = this.options;
+    const listed = await listGroup(target, root, group);
+    const continuity = await continuityOf(addedObjects(this.stored, listed), this.options);
+    this.hasDiverged ||=
+      continuity === 'diverges' || (continuity === 'unknown' && isSuspect && !this.isListed);
+    if (this.hasDiverged) {
+      this.isConfirmed = false;
+      throw new Error(`the log of group ${group} does not continue its backup`);
+    }
+    if (!this.isDeleting && hasLostObjects(this.stored, listed)) onLost([]);
+    this.stored = listed;
     this.isListed = true;
-    return this.stored;
+    return listed;
   }
 
   private async read(after: LogIndex, end: LogIndex): Promise<readonly LogEntry[]> {

@@ -13,6 +13,7 @@ import {
   segmentKey,
   storedEntries,
   uploadPart,
+  withOperations,
   type BackupTarget,
 } from '#backup';
 import { encodeCommand } from '#codec';
@@ -139,11 +140,7 @@ describe('the removal of a namespace from a backup', () => {
       digest: pieces.digest,
     });
     const file = createReadStream(`${path.join(dir, partName(snapshotId, GROUP))}.tmp`);
-    await uploadPart(
-      { target, clusterId: CLUSTER, group: GROUP },
-      { snapshotId, createdMs: index, index },
-      file,
-    );
+    await uploadPart({ target, root: CLUSTER, group: GROUP }, { snapshotId, createdMs: index, index }, file);
   }
 
   async function remove(
@@ -154,7 +151,7 @@ describe('the removal of a namespace from a backup', () => {
     await new NamespaceRemoval({
       ...{
         target: through,
-        clusterId: CLUSTER,
+        root: CLUSTER,
         ns,
         before: ENTRIES as LogIndex,
         onCorrupt,
@@ -223,12 +220,9 @@ describe('the removal of a namespace from a backup', () => {
   test('changes no state until it is complete, and can be repeated after a failure', async () => {
     await backUp(4);
     let puts = 0;
-    const failing: BackupTarget = {
+    const failing = withOperations(target, {
       put: (key, bytes) => (++puts > 8 ? Promise.reject(new Error('outage')) : target.put(key, bytes)),
-      get: (key) => target.get(key),
-      list: (prefix) => target.list(prefix),
-      remove: (key) => target.remove(key),
-    };
+    });
     await expect(remove('eu', failing)).rejects.toThrow('outage');
     expect(isRemoved(await listGroup(target, CLUSTER, GROUP), 'eu', ENTRIES as LogIndex)).toBe(false);
     await expectStates([]);
@@ -236,6 +230,17 @@ describe('the removal of a namespace from a backup', () => {
     expect(isRemoved(await listGroup(target, CLUSTER, GROUP), 'eu', ENTRIES as LogIndex)).toBe(true);
     await expectStates(['eu']);
     await expect(readFile(path.join(folder, 'work/base'))).rejects.toThrow('ENOENT');
+  });
+
+  test('stays in effect, and keeps every state, when its markers are lost', async () => {
+    await backUp(6);
+    const { count } = await expectStates([]);
+    await remove('eu');
+    const { leftovers } = await listGroup(target, CLUSTER, GROUP);
+    const markers = (await target.list('')).filter((key) => /\/(checkpoints|removals)\//.test(key));
+    expect(markers).toHaveLength(2);
+    for (const key of [...leftovers, ...markers]) await target.remove(key);
+    expect(await expectStates(['eu'])).toMatchObject({ count });
   });
 
   test('deletes and reports a corrupt object, and keeps the moments that do not need it', async () => {

@@ -8,7 +8,7 @@ import {
   listGroup,
   nameDigest,
   putVerified,
-  removalKey,
+  removalKeys,
   revisionAfter,
   segmentKey,
   uploadPart,
@@ -22,7 +22,7 @@ import { SnapshotCorruption } from '#snapshots';
 import { Replay, isCommandOf, type ReplayOptions } from './replay';
 
 export interface NamespaceRemovalOptions extends ReplayOptions {
-  readonly clusterId: string;
+  readonly root: string;
   /** The entry that removed the last row of the namespace from the group, or a later one. */
   readonly before: LogIndex;
   /** Receives the keys of a corrupt object. It can't be rewritten, so it was deleted. */
@@ -75,7 +75,7 @@ export class NamespaceRemoval {
   }
 
   private async rewrite({ key, first, last }: StoredSegment): Promise<void> {
-    const { target, clusterId, stored, before } = this.options;
+    const { target, root, stored, before } = this.options;
     const entries = await decodeSegment(await target.get(key), key).catch((error: unknown) =>
       this.fail(error, [key]),
     );
@@ -86,7 +86,7 @@ export class NamespaceRemoval {
       ...entry,
       data: this.replacements.get(entry.index) ?? entry.data,
     }));
-    const newKey = segmentKey(clusterId, stored.group, first, last, this.revision);
+    const newKey = segmentKey(root, stored.group, first, last, this.revision);
     await putVerified(target, newKey, await encodeSegment(rewritten));
     this.written.push(newKey);
   }
@@ -105,7 +105,7 @@ export class NamespaceRemoval {
 
   /** Rewrites the bases before an entry, and continues from the last of them. */
   private async enterBases(before: LogIndex): Promise<void> {
-    const { target, clusterId, stored, folder } = this.options;
+    const { target, root, stored, folder } = this.options;
     for (let base = this.bases[0]; base !== undefined && base.index < before; base = this.bases[0]) {
       const { snapshot } = base;
       this.bases.shift();
@@ -119,14 +119,14 @@ export class NamespaceRemoval {
       const file = await this.replay.rewriteBase();
       if (snapshot === undefined || file === undefined) continue;
       const name = { ...snapshot, revision: this.revision };
-      const place = { target, clusterId, group: stored.group };
+      const place = { target, root, group: stored.group };
       this.written.push(...(await uploadPart(place, name, createReadStream(file))));
     }
   }
 
   private async complete(): Promise<void> {
-    const { target, clusterId, stored, ns, before } = this.options;
-    const now = await listGroup(target, clusterId, stored.group);
+    const { target, root, stored, ns, before } = this.options;
+    const now = await listGroup(target, root, stored.group);
     const [known, present] = [new Set(keysUpTo(stored, before)), new Set(now.leftovers)];
     const isUndisturbed =
       now.removals.length === stored.removals.length &&
@@ -134,7 +134,7 @@ export class NamespaceRemoval {
       keysUpTo(now, before).every((key) => known.has(key));
     if (!isUndisturbed) throw new Error(`another node changed the backup of group ${stored.group}`);
     const removal = { revision: this.revision, before, nsDigest: nameDigest(ns) };
-    await putVerified(target, removalKey(clusterId, stored.group, removal), MARKER);
+    for (const key of removalKeys(root, stored.group, removal)) await putVerified(target, key, MARKER);
   }
 
   /** The next attempt finds a gap in place of a corrupt object, as a restore would. */

@@ -1,10 +1,11 @@
 import { setTimeout } from 'node:timers/promises';
-import { listGroup } from '#backup';
+import { lastIndexOf, listGroup, rootOf } from '#backup';
 import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
 import type { BackupPort } from '#replication';
+import type { HistoryGate } from './history-gate';
 import { isRemoved } from './namespace-removal';
 import { dutyToSave, groupsIn, shareOf } from './shares';
-import type { BackupContext, Uploader } from './uploader';
+import type { BackupContext } from './uploader';
 
 /** A target that fails for longer must not hold up an erasure, a move or the trimming of the log. */
 const PATIENCE_MS = 30_000;
@@ -24,7 +25,7 @@ export class NodeRequests implements BackupPort {
   private readonly removals = new Map<string, Job<boolean>>();
   private readonly running = new Set<Promise<unknown>>();
 
-  constructor(private readonly options: BackupContext & { readonly uploader: Uploader }) {}
+  constructor(private readonly options: BackupContext & { readonly gate: HistoryGate }) {}
 
   saveLog(group: GroupId, through: LogIndex): ReturnType<BackupPort['saveLog']> {
     return this.resultOf(this.saves, `${group}`, through, () => this.save(group, through)) ?? 'waiting';
@@ -36,12 +37,12 @@ export class NodeRequests implements BackupPort {
   }
 
   isCurrent(group: GroupId): boolean {
-    const { uploader, engine } = this.options;
-    return engine.time.nowMs() - uploader.verifiedMs(group) < CURRENT_MS;
+    const { gate, engine } = this.options;
+    return engine.time.nowMs() - (gate.current?.verifiedMs(group) ?? 0) < CURRENT_MS;
   }
 
   holdsPart(snapshotId: string, group: GroupId): boolean {
-    return this.options.uploader.holdsPart(snapshotId, group);
+    return this.options.gate.current?.holdsPart(snapshotId, group) ?? false;
   }
 
   removeNamespace(group: GroupId, ns: string, before: LogIndex): boolean {
@@ -98,48 +99,49 @@ export class NodeRequests implements BackupPort {
 
   /** Waits while another node is about to upload the entries, so that each is normally uploaded once. */
   private async awaitUploader(group: GroupId, through: LogIndex): Promise<void> {
-    const { engine, config, uploader, signal } = this.options;
+    const { target, engine, config, gate, signal } = this.options;
     let listAtMs = 0;
     for (; !signal.aborted; await this.pause(RETRY_MS)) {
       const view = await engine.cluster.view();
       if (dutyToSave(view, { group, through }, config.region) !== 'wait') return;
       if (performance.now() < listAtMs) continue;
-      if ((await uploader.backupOf(view.clusterId, group).refresh()) >= through) return;
+      if (lastIndexOf(await listGroup(target, rootOf(gate.historyOf(view)), group)) >= through) return;
       listAtMs = performance.now() + config.backupIntervalSeconds * 1_000;
     }
   }
 
   private async upload(group: GroupId, through: LogIndex): Promise<void> {
-    const { engine, config, uploader, signal } = this.options;
+    const { engine, config, gate, signal } = this.options;
     signal.throwIfAborted();
     const view = await engine.cluster.view();
     const duty = dutyToSave(view, { group, through }, config.region);
     if (duty === 'none') return;
-    const backup = uploader.backupOf(view.clusterId, group);
+    const backup = (await gate.enter(view, duty === 'upload' ? [group] : [])).backupOf(group);
     if (duty !== 'upload') await backup.refresh();
     await backup.uploadLog(through);
   }
 
   /**
    * The node that uploads the group does the work, or that of the meta group if the group has left the region. The others
-   * wait until the target shows the result.
+   * wait until the target shows the result. The node that uploads the meta group also covers the other histories.
    */
   private async remove(group: GroupId, ns: string, before: LogIndex): Promise<true | undefined> {
-    const { target, engine, config, logger, uploader, signal, failed } = this.options;
+    const { target, engine, config, logger, gate, signal, failed } = this.options;
     const intervalMs = config.backupIntervalSeconds * 1_000;
     for (let pauseMs = RETRY_MS / 4; !signal.aborted; pauseMs = Math.min(2 * pauseMs, intervalMs)) {
       try {
         const view = await engine.cluster.view();
         const { own } = shareOf(view, config);
+        if (own.includes(META_GROUP)) await (await gate.enter(view, [])).others.removeNamespaces([ns]);
         if (own.includes(groupsIn(view, config.region).includes(group) ? group : META_GROUP)) {
-          const backup = uploader.backupOf(view.clusterId, group);
+          const backup = (await gate.enter(view, [group])).backupOf(group);
           // Afterwards these entries are never uploaded, and the other namespaces would lack their moments.
           if (own.includes(group)) await backup.uploadLog(before);
           await backup.removeNamespace(ns, before);
           logger.info({ group, ns }, 'removed a pinned namespace from the backup of this region');
           return true;
         }
-        const stored = await listGroup(target, view.clusterId, group);
+        const stored = await listGroup(target, rootOf(gate.historyOf(view)), group);
         if (isRemoved(stored, ns, before) && stored.leftovers.length === 0) return true;
       } catch (error) {
         failed(error);

@@ -4,11 +4,12 @@ import {
   encodeCheckpoint,
   heldAt,
   lastCompleteMs,
+  listCheckpoints,
   newestHeld,
+  newestMark,
   predecessorsOf,
   putVerified,
-  readIntactCheckpoints,
-  catalogOf,
+  recordedBeginMs,
   type BackupTarget,
   type Checkpoint,
   type Mark,
@@ -19,7 +20,9 @@ import type { GroupBackup } from './group-backup';
 
 export interface ProgressOptions {
   readonly target: BackupTarget;
-  readonly clusterId: string;
+  readonly root: string;
+  /** The time at which the history began, unless a checkpoint has an earlier one. */
+  readonly sinceMs: number;
   readonly node: Checkpoint['node'];
   /** Name of this node's shard. */
   readonly name: string;
@@ -51,33 +54,30 @@ export class Progress {
 
   /** Returns the newest mark of a group that any node has stored. */
   newest(group: GroupId): Mark | undefined {
-    return [...this.all.flatMap(({ groups }) => groups), ...this.marks]
-      .filter((mark) => mark.group === group)
-      .sort((left, right) => left.timeMs - right.timeMs)
-      .at(-1);
+    return newestMark([...this.all.flatMap(({ groups }) => groups), ...this.marks], group);
   }
 
   /** Reads the checkpoints if this node has taken over a group: from another one, or from its own earlier process. */
   async resume(own: readonly GroupId[]): Promise<void> {
-    const { target, clusterId, name } = this.options;
+    const { target, root, name } = this.options;
     if (own.some((group) => !this.known.includes(group))) {
       const intact = await this.readAll();
-      this.marks = intact.get(checkpointKey(clusterId, name))?.groups ?? this.marks;
+      this.marks = intact.get(checkpointKey(root, name))?.groups ?? this.marks;
       this.all = [...intact.values()];
       this.held = newestHeld(this.all);
       this.predecessors ??= this.all.find(({ predecessors }) => predecessors)?.predecessors;
-      if (own.includes(META_GROUP)) this.predecessors ??= await predecessorsOf(clusterId, target);
+      if (own.includes(META_GROUP)) this.predecessors ??= await predecessorsOf(root, target);
     }
     this.known = own;
     if (own.length > 0) this.advanceRetention();
   }
 
-  /** Stores new marks. `held` lists the groups that the region held at `timeMs`. */
+  /** Stores new marks. `pins` has the groups that the region held at `timeMs`. */
   async store(
     reached: readonly { readonly mark: Mark; readonly backup: GroupBackup }[],
-    { held: groups, timeMs }: { readonly held: readonly GroupId[]; readonly timeMs: number },
+    { pins, timeMs }: { readonly pins: ReadonlyMap<GroupId, readonly string[]>; readonly timeMs: number },
   ): Promise<void> {
-    const { target, clusterId, node, name, onGap } = this.options;
+    const { target, root, node, name, onGap } = this.options;
     if (reached.length === 0) return;
     const gaps: Mark[] = [];
     let marks = this.marks;
@@ -88,16 +88,17 @@ export class Progress {
       if (last !== undefined && isBeforeGap(last)) gaps.push(last);
       marks = [...marks.filter((one) => one.group !== mark.group || isBeforeGap(one)), mark];
     }
-    const held = this.known.includes(META_GROUP) ? heldAt(this.held, groups, timeMs) : this.held;
+    const held = this.known.includes(META_GROUP) ? heldAt(this.held, pins, timeMs) : this.held;
     await putVerified(
       target,
-      checkpointKey(clusterId, name),
+      checkpointKey(root, name),
       encodeCheckpoint({
         node,
         groups: marks,
         held,
         retention: this.retention?.time,
         writtenMs: this.options.trustedMs(),
+        sinceMs: recordedBeginMs(this.all) ?? this.options.sinceMs,
         predecessors: this.predecessors,
       }),
     );
@@ -115,10 +116,8 @@ export class Progress {
     return [...new Set(ends.map(({ group }) => group))].filter((group) => !recent.has(group));
   }
 
-  private async readAll(): Promise<ReadonlyMap<string, Checkpoint>> {
-    const { target, clusterId } = this.options;
-    const [cluster] = catalogOf(await target.list(`${clusterId}/checkpoints/`));
-    return readIntactCheckpoints(target, cluster?.checkpoints ?? []);
+  private readAll(): Promise<ReadonlyMap<string, Checkpoint>> {
+    return listCheckpoints(this.options.target, this.options.root);
   }
 
   /** Continues from the checkpoints, so that a start with a wrong clock counts as a step too. */

@@ -5,13 +5,14 @@ import {
   downloadPart,
   endOfLog,
   entryTime,
+  isCommand,
   storedEntries,
   type BackupTarget,
   type Base,
   type StoredGroup,
 } from '#backup';
 import { ByteWriter, commandNamespace } from '#codec';
-import { EntryKind, type LogEntry, type LogIndex, matchesName } from '#contracts';
+import { type LogEntry, type LogIndex, matchesName } from '#contracts';
 import { beginState, rollForward, withoutSkipped, type StateStore } from '#replication';
 import { openArchive, partName, readPart, type PartTrailer } from '#snapshots';
 import {
@@ -44,8 +45,6 @@ const SLICE_ENTRIES = 64;
 const SLICE_BYTES = 256 * 1024;
 
 export const digest = (bytes: Uint8Array): string => hash('sha256', bytes, 'hex');
-
-const isCommand = ({ kind, data }: LogEntry): boolean => kind === EntryKind.normal && data.length > 0;
 
 /** Returns the namespace of a command; `undefined` if it concerns the whole group. */
 const namespaceOf = ({ data }: LogEntry): string | undefined =>

@@ -41,6 +41,13 @@ export function groupsIn({ nodes, groups }: ClusterView, region: string): readon
     .map(({ group }) => group);
 }
 
+/** Returns the same groups, each with the regions that it is pinned to. */
+export function pinsIn(view: ClusterView, region: string): ReadonlyMap<GroupId, readonly string[]> {
+  const held = groupsIn(view, region);
+  const groups = view.groups.filter(({ group }) => held.includes(group));
+  return new Map(groups.map(({ group, regions = [] }) => [group, regions.toSorted()]));
+}
+
 /**
  * Returns this node's duty before it deletes its log up to `through`:
  *

@@ -1,5 +1,13 @@
 import path from 'node:path';
-import { catalogOf, keysOf, type BackupTarget, type Mark } from '#backup';
+import {
+  keysOf,
+  listGroup,
+  rootOf,
+  withOperations,
+  type BackupTarget,
+  type HistoryName,
+  type Mark,
+} from '#backup';
 import { META_GROUP, type GroupId, type NodeName } from '#contracts';
 import { shardName, type ClusterView, type Engine } from '#replication';
 import { partAsFile } from '#snapshots';
@@ -7,10 +15,11 @@ import { RocksCheckpoints } from '#storage';
 import { nodeDisk } from '#wal';
 import { memoryBudget, type ServerConfig } from '../config';
 import type { Logger } from '../logging';
-import { GroupBackup, pruneIntervalMs } from './group-backup';
+import { GroupBackup, pruneIntervalMs, type GroupBackupOptions } from './group-backup';
+import { OtherHistories } from './other-histories';
 import { Progress } from './progress';
 import { digest } from './replay';
-import { groupsIn, hasLeavingReplicas } from './shares';
+import { groupsIn, hasLeavingReplicas, pinsIn } from './shares';
 
 export interface BackupContext {
   readonly target: BackupTarget;
@@ -24,6 +33,11 @@ export interface BackupContext {
 }
 
 export interface UploaderOptions extends BackupContext {
+  readonly history: HistoryName;
+  /** The time at which the history began. */
+  readonly sinceMs: number;
+  /** The groups that another copy of the data folder may have uploaded. */
+  readonly suspects: readonly GroupId[];
   readonly shard: number;
   /** Folder for the states that the removal of a namespace needs. */
   readonly workFolder: string;
@@ -33,42 +47,86 @@ export interface UploaderOptions extends BackupContext {
 /** Small, because a replay needs this memory in addition to the budget of the node. */
 const REPLAY_WRITE_BUFFER_BYTES = 16 * 1024 * 1024;
 
-/** Keeps the backups of the groups that this node uploads up to date. */
+/** Keeps the backups of the groups that this node uploads up to date, in one history. */
 export class Uploader {
+  readonly root: string;
+  /** Every write to the target fails unless this is set. */
+  isOpen = false;
+  readonly others: OtherHistories;
+  private readonly target: BackupTarget;
   private readonly groups = new Map<GroupId, GroupBackup>();
-  private progress: Progress | undefined;
+  private readonly progress: Progress;
+  /** For each uploaded group, the newest mark from a time when all of its needed objects were known to be intact. */
+  private readonly verified = new Map<GroupId, Mark>();
+  private own: readonly GroupId[] = [];
   private maintaining: Promise<void> | undefined;
+  private tending: Promise<void> | undefined;
   private pruneAtMs = 0;
+  private removedPins = '';
 
-  constructor(private readonly options: UploaderOptions) {}
+  constructor(private readonly options: UploaderOptions) {
+    const { target, history, signal } = options;
+    const closed = (): Promise<never> =>
+      Promise.reject(new Error('this node no longer uploads to that history'));
+    this.root = rootOf(history);
+    this.target = withOperations(target, {
+      put: (key, bytes) => (this.isOpen ? target.put(key, bytes) : closed()),
+      remove: (key) => (this.isOpen ? target.remove(key) : closed()),
+    });
+    this.progress = this.newProgress();
+    this.others = new OtherHistories({
+      target: this.target,
+      history,
+      signal,
+      ...this.removalOptions('others'),
+    });
+  }
 
-  /** Returns the time up to which the objects in the target restore a group; 0 if there is none. */
+  /**
+   * Returns the time up to which the objects that are in the target now restore a group; 0 if there is none. The metric, the
+   * snapshots and their deletion all rely on this one result.
+   */
   verifiedMs(group: GroupId): number {
-    const mark = this.progress?.newest(group);
-    if (mark === undefined || this.groups.get(group)?.restores(mark.index) !== true) return 0;
+    const mark = this.verified.get(group);
+    const backup = this.groups.get(group);
+    if (mark === undefined || backup?.restores(mark.index) !== true || backup.objectState === 'altered')
+      return 0;
+    // Every restore begins with the meta group.
+    if (group !== META_GROUP && this.own.includes(META_GROUP) && this.verifiedMs(META_GROUP) === 0) return 0;
     // An alert compares the result with the real time.
     return mark.timeMs - this.options.engine.time.logAheadMs();
+  }
+
+  /** Checks the objects of these groups, and resolves with one whose log has diverged. A group that fails is checked again before its upload. */
+  async confirm(groups: readonly GroupId[]): Promise<GroupId | undefined> {
+    const backups = groups.map((group) => this.backupOf(group));
+    await Promise.allSettled(backups.map((backup) => backup.confirm()));
+    return groups.find((_, at) => backups[at]?.hasDiverged);
   }
 
   /** Uploads the log of the groups up to one moment, and then records that moment. `timeMs` precedes the view. */
   async round(view: ClusterView, own: readonly GroupId[], timeMs: number): Promise<void> {
     const { engine, config, signal, failed } = this.options;
-    for (const group of this.groups.keys()) if (!own.includes(group)) this.groups.delete(group);
-    const progress = (this.progress ??= this.newProgress(view.clusterId));
+    const { progress } = this;
+    this.own = own;
+    for (const known of [this.groups, this.verified])
+      for (const group of known.keys()) if (!own.includes(group)) known.delete(group);
     await progress.resume(own);
+    this.advanceVerified((group) => !this.verified.has(group));
     signal.throwIfAborted();
     const ends = await Promise.all(own.map((group) => engine.snapshots.committed(group).catch(failed)));
     const available = own.filter((_, at) => ends[at] !== undefined);
     const reached: { readonly mark: Mark; readonly backup: GroupBackup }[] = [];
     for (const [at, group] of own.entries()) {
-      const [backup, index] = [this.backupOf(view.clusterId, group), ends[at]];
+      const [backup, index] = [this.backupOf(group), ends[at]];
       if (index === undefined) continue;
       await backup
         .uploadLog(index)
         .then(() => backup.restores(index) && reached.push({ mark: { group, index, timeMs }, backup }))
         .catch(failed);
     }
-    await progress.store(reached, { held: groupsIn(view, config.region), timeMs });
+    await progress.store(reached, { pins: pinsIn(view, config.region), timeMs });
+    this.advanceVerified((group) => this.backupOf(group).objectState === 'intact');
     // A large snapshot takes longer than an interval. During its upload, the log is uploaded as usual.
     this.maintaining ??= this.maintain(view, own, available)
       .catch(failed)
@@ -79,22 +137,21 @@ export class Uploader {
     return this.groups.get(group)?.holds(snapshotId) === true;
   }
 
-  backupOf(clusterId: string, group: GroupId): GroupBackup {
-    const { target, engine, config, logger, signal, workFolder } = this.options;
-    const cacheBytes = memoryBudget(config.memoryLimitBytes).blockCacheBytes;
-    const memory = { cacheBytes, writeBufferBytes: REPLAY_WRITE_BUFFER_BYTES, shares: 1 };
+  backupOf(group: GroupId): GroupBackup {
+    const { engine, config, logger, signal, suspects } = this.options;
+    const removal = this.removalOptions(String(group));
     const backup =
       this.groups.get(group) ??
       new GroupBackup({
-        target,
-        clusterId,
+        target: this.target,
+        root: this.root,
         group,
         signal,
         snapshots: engine.snapshots,
         rowsOf: (snapshotId, part) =>
           partAsFile({
             disk: nodeDisk,
-            checkpoints: new RocksCheckpoints({ memory }),
+            checkpoints: new RocksCheckpoints({ memory: removal.memory }),
             digest,
             dir: path.join(config.dataDir, 'snapshots'),
             snapshotId,
@@ -104,21 +161,42 @@ export class Uploader {
           .filter((name) => name.startsWith(`${group}:`))
           .map((name) => Number(name.split(':')[1])),
         retentionMs: config.backupRetentionSeconds * 1_000,
-        keptFromMs: async () => (await this.progress?.keptFromMs()) ?? 0,
+        keptFromMs: () => this.progress.keptFromMs(),
         nowMs: () => engine.time.logMs(),
-        removal: {
-          folder: path.join(workFolder, String(group)),
-          memory,
-          skippedEntries: config.raftSkipEntries.join(),
-          onCorrupt: (keys) =>
-            logger.error(
-              { alarm: 'backup_gap', group, keys },
-              'deleted a corrupt object of the backup, which may contain a pinned namespace; the moments that need it cannot be restored',
-            ),
+        isSuspect: suspects.includes(group),
+        onLost: (corrupt) => {
+          if (!this.own.includes(group)) return;
+          logger.error(
+            { alarm: 'backup_objects_lost', group, corrupt },
+            'objects of the backup are missing or corrupt; uploading them again, or a new base. `agentstate backup list` shows the restorable ranges',
+          );
         },
+        removal,
       });
     this.groups.set(group, backup);
     return backup;
+  }
+
+  private advanceVerified(isDue: (group: GroupId) => boolean): void {
+    for (const group of this.own.filter(isDue)) {
+      const mark = this.progress.newest(group);
+      if (mark !== undefined) this.verified.set(group, mark);
+    }
+  }
+
+  private removalOptions(folder: string): GroupBackupOptions['removal'] {
+    const { config, logger, workFolder } = this.options;
+    const cacheBytes = memoryBudget(config.memoryLimitBytes).blockCacheBytes;
+    return {
+      folder: path.join(workFolder, folder),
+      memory: { cacheBytes, writeBufferBytes: REPLAY_WRITE_BUFFER_BYTES, shares: 1 },
+      skippedEntries: config.raftSkipEntries.join(),
+      onCorrupt: (keys) =>
+        logger.error(
+          { alarm: 'backup_gap', keys },
+          'deleted a corrupt object of the backup, which may contain a pinned namespace; the moments that need it cannot be restored',
+        ),
+    };
   }
 
   private async maintain(
@@ -128,7 +206,11 @@ export class Uploader {
   ): Promise<void> {
     const { engine, signal, failed, isResharding } = this.options;
     await this.maintainGroups(own);
-    if (own.includes(META_GROUP)) await this.pruneEnded(view).catch(failed);
+    // This can take hours, and must not hold up the bases.
+    if (own.includes(META_GROUP))
+      this.tending ??= this.tendAbandoned(view)
+        .catch(failed)
+        .finally(() => (this.tending = undefined));
     signal.throwIfAborted();
     const manifest = await engine.snapshots.manifest();
     // A snapshot would lack an unavailable group again, so that group must not cause one after another.
@@ -149,22 +231,46 @@ export class Uploader {
     }
   }
 
-  /** No node uploads a group that has ended or has left the region, so this one deletes it after the retention. */
-  private async pruneEnded(view: ClusterView): Promise<void> {
-    const { target, config } = this.options;
-    const retentionMs = config.backupRetentionSeconds * 1_000;
-    if (retentionMs === 0 || performance.now() < this.pruneAtMs) return;
-    const held = groupsIn(view, config.region);
-    for (const group of this.progress?.endedBefore(await this.progress.keptFromMs()) ?? []) {
-      if (held.includes(group)) continue;
-      const [cluster] = catalogOf(await target.list(`${view.clusterId}/group-${group}/`));
-      for (const key of [...(cluster?.groups.values() ?? [])].flatMap(keysOf)) await target.remove(key);
+  /** No node uploads other histories, or a group that has ended or has left the region. So this one applies the rules to them. */
+  private async tendAbandoned(view: ClusterView): Promise<void> {
+    const retentionMs = this.options.config.backupRetentionSeconds * 1_000;
+    const isDue = performance.now() >= this.pruneAtMs;
+    if (isDue && retentionMs > 0) await this.pruneEnded(view);
+    // Until this history can be restored, another one may be the only backup.
+    if (isDue && this.own.every((group) => this.verifiedMs(group) > 0)) {
+      await this.others.prune(retentionMs > 0 ? await this.progress.keptFromMs() : -Infinity);
+      this.pruneAtMs = performance.now() + pruneIntervalMs(retentionMs);
+      this.removedPins = '';
     }
-    this.pruneAtMs = performance.now() + pruneIntervalMs(retentionMs);
+    if (this.others.exist) await this.removePinned();
   }
 
-  private newProgress(clusterId: string): Progress {
-    const { target, config, engine, logger, shard } = this.options;
+  private async pruneEnded(view: ClusterView): Promise<void> {
+    const { target, root, progress } = this;
+    const held = groupsIn(view, this.options.config.region);
+    for (const group of progress.endedBefore(await progress.keptFromMs())) {
+      if (held.includes(group)) continue;
+      for (const key of keysOf(await listGroup(target, root, group))) await target.remove(key);
+    }
+  }
+
+  /** A name that only another history has leaves no trace in this one, so its pin starts no removal by itself. */
+  private async removePinned(): Promise<void> {
+    const { engine, config } = this.options;
+    const pinned = (await engine.namespaces.list())
+      // Any client can cause an inherited pin, by a fork.
+      .filter(
+        ({ settings }) =>
+          settings.inheritedFrom === undefined && settings.regions?.includes(config.region) === false,
+      )
+      .map(({ ns }) => ns);
+    if (pinned.join() === this.removedPins) return;
+    await this.others.removeNamespaces(pinned);
+    this.removedPins = pinned.join();
+  }
+
+  private newProgress(): Progress {
+    const { config, engine, logger, shard, sinceMs } = this.options;
     const node = { name: config.nodeId as NodeName, region: config.region };
     const onGap = ({ group, timeMs }: Mark): void =>
       logger.warn(
@@ -172,8 +278,9 @@ export class Uploader {
         'the backup lacks log entries after this time, and continues from a newer snapshot; `agentstate backup list` shows the restorable ranges',
       );
     return new Progress({
-      target,
-      clusterId,
+      target: this.target,
+      root: this.root,
+      sinceMs,
       node,
       name: shardName(node.name, shard),
       retentionMs: config.backupRetentionSeconds * 1_000,

@@ -43,6 +43,34 @@ export function groupsInShards(meta: StateReader, node: string): readonly GroupI
     .map(({ group }) => group);
 }
 
+/** Returns the groups that have data and a replica in a region. The backup of that region has each of them. */
+export function groupsInRegion(meta: StateReader, region: string): readonly GroupId[] {
+  const directory = directoryOf(meta);
+  const isHere = (member: MemberId): boolean => directory.nodes.get(member)?.region === region;
+  return [...directory.groups.values()]
+    .filter(
+      ({ forming, isEmpty, voters, learners }) =>
+        !forming && !isEmpty && [...voters, ...learners].some(isHere),
+    )
+    .map(({ group }) => group);
+}
+
+/** Returns a node whose region may hold all of these groups, and so may have uploaded them. Prefers the one with `name`. */
+export function presumedUploader(
+  meta: StateReader,
+  groups: readonly GroupId[],
+  name: string | undefined,
+): NodeDocument | undefined {
+  const directory = directoryOf(meta);
+  const candidates = [...directory.nodes.values()]
+    .filter((node) => node.state !== 'removed' && nodeOf(node.name) === node.name)
+    .filter(({ region }) =>
+      groups.every((group) => directory.groups.get(group)?.regions?.includes(region) ?? true),
+    )
+    .sort((left, right) => left.member - right.member);
+  return candidates.find((node) => node.name === name) ?? candidates[0];
+}
+
 function directoryOf(meta: StateReader): Directory {
   const directory = new Directory();
   directory.refresh(meta);

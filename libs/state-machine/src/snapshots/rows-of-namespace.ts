@@ -11,6 +11,12 @@ const NUMBERED: ReadonlySet<number | undefined> = new Set([
   Table.drafts,
 ]);
 
+/** Returns the namespace to which a row gives a number. Every namespace or draft with data has such a row. */
+export function namespaceNamedBy(key: Uint8Array, value: Uint8Array): string | undefined {
+  if (key[0] === Table.namespaceNames) return decodeUtf8(value);
+  return key[0] === Table.drafts ? (JSON.parse(decodeUtf8(value)) as DraftRow).ns : undefined;
+}
+
 /**
  * Recognizes the rows of some namespaces in a group's state, including those of their drafts. Keys contain numbers instead
  * of the name, so pass all rows to {@link learn} first. A group never reuses a number.
@@ -34,10 +40,8 @@ export class RowsOfNamespace {
   }
 
   learn(key: Uint8Array, value: Uint8Array): void {
-    if (key[0] !== Table.namespaceNames && key[0] !== Table.drafts) return;
-    const text = decodeUtf8(value);
-    const ns = key[0] === Table.drafts ? (JSON.parse(text) as DraftRow).ns : text;
-    const name = this.nameFor(ns);
+    const ns = namespaceNamedBy(key, value);
+    const name = ns === undefined ? undefined : this.nameFor(ns);
     if (name === undefined) return;
     this.numbers.set(new ByteReader(key, 1).u32(), name);
     this.found.add(name);

@@ -14,7 +14,7 @@ export interface ErasureStepsOptions {
   readonly onWarning: (what: string, error: Error) => void;
 }
 
-const STEP = { limit: 256, limitBytes: 1_048_576 } as const;
+export const STEP = { limit: 256, limitBytes: 1_048_576 } as const;
 const STEP_TIMEOUT_MS = 10_000;
 const STEPS_AT_ONCE = 32;
 
