@@ -102,6 +102,7 @@ export const CHECKS = [
   { name: 'runtimes/javascript', set: 'all', seconds: 50, ...tests('e2e/sdk/client-runtimes.e2e.ts'), needs: ['chromium'] },
   { name: 'runtimes/python', set: 'all', seconds: 130, command: `${PYTHON_SDK} on 3.10 ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
   { name: 'planted-bugs', set: 'all', seconds: 180, ...tests('e2e/slow/planted-bugs.e2e.ts') },
+  { name: 'planted-bugs/backup', set: 'all', seconds: 240, ...tests('e2e/slow/planted-backup-bugs.e2e.ts') },
   { name: 'seeds/sim', set: 'all', seconds: 910, command: `${SIMULATOR} --seed ${SEED} --seeds 200` },
   { name: 'seeds/distant', set: 'all', seconds: 80, command: `${SIMULATOR} --seed ${SEED} --seeds 10 --distant` },
   { name: 'seeds/tenants', set: 'all', seconds: 150, command: `${SIMULATOR} --seed ${SEED} --seeds 10 --tenants` },
@@ -110,6 +111,7 @@ export const CHECKS = [
   { name: 'seeds/handlers', set: 'all', seconds: 200, ...jest('e2e/sdk/sdk-handlers.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
   { name: 'seeds/damage', set: 'all', seconds: 240, ...jest('e2e/slow/disk-damage.e2e.ts', `DAMAGE_SEEDS=1,3-7,13,37,${SEED}-${SEED + 14}`) },
   { name: 'seeds/restores', set: 'all', seconds: 40, ...jest('e2e/restore/restore-points.e2e.ts', `RESTORE_SEEDS=2,${SEED}`) },
+  { name: 'seeds/backups', set: 'all', seconds: 500, ...jest('e2e/restore/backup-mistreated.e2e.ts', `BACKUP_SEEDS=${SEED},${SEED + 1},${SEED + 2},${SEED + 3}`), needs: ['go'] },
   { name: 'seeds/properties', set: 'all', seconds: 280, ...jest('(libs/(codec|snapshots|state-machine)/.*|.*/rocks-state-machine|.*-differential|.*.fuzz|.*.property).spec.ts', `SEED=${SEED} PROPERTY_SEED=${SEED} WATCH_SEED=${SEED} WATCH_RUNS=300 AGENTSTATE_FUZZ_SEED=${SEED}`) },
   { name: 'faults/restores', set: 'all', seconds: 330, ...tests('e2e/slow/restore-(crash|watch).e2e.ts') },
   { name: 'faults/cluster', set: 'all', seconds: 330, ...tests('e2e/slow/cluster-(disks|leader|quorum|stalls).e2e.ts') },
@@ -121,7 +123,7 @@ export const CHECKS = [
   // Slow variations of features that the gate tests, too.
   { name: 'more/cluster', alias: 'e2e', set: 'all', seconds: 400, ...tests('e2e/(cluster/(cluster-(membership|rolling)|.*-versions)|regions/(regions-.*|nats-regions)|node/shards).e2e.ts'), needs: ['nats-server', 'openssl'] },
   { name: 'more/objects', alias: 'e2e', set: 'all', seconds: 440, ...tests('e2e/objects/(export-import|field-indexes|forks|many-objects|streams-conformance).e2e.ts') },
-  { name: 'more/restore', alias: 'e2e', set: 'all', seconds: 400, ...tests('e2e/restore/(backup-faults|dump|kubernetes-restore|restore-(bad-input|crash|positions|survivor)).e2e.ts') },
+  { name: 'more/restore', alias: 'e2e', set: 'all', seconds: 500, ...tests('e2e/restore/(backup-(choices|faults)|dump|kubernetes-restore|restore-(bad-input|crash|positions|survivor)).e2e.ts') },
   { name: 'more/watch', alias: 'e2e', set: 'all', seconds: 140, ...tests('e2e/watch/(feed|live-queries|nats-credentials|watch-far).e2e.ts'), needs: ['nats-server', 'openssl'] },
   { name: 'more/clients', alias: 'e2e', set: 'all', seconds: 340, ...tests('e2e/(console/console-.*|examples/support-chat|mcp/mcp-(conformance|embeddings)|auth/oidc).e2e.ts'), needs: ['chromium', 'openssl'] },
 
@@ -129,7 +131,7 @@ export const CHECKS = [
   { name: 'smoke', set: 'test', seconds: 50, ...tests('e2e/(node/single-node|cluster/cluster-commands).e2e.ts'), uses: ['nats-server'] },
   { name: 'adapters/python', alias: 'adapter-lint', set: 'gate', seconds: 1400, ...tests('tools/adapters/python.e2e.ts'), needs: ['postgres', 'python'] },
   { name: 'adapters/typescript', alias: 'adapter-lint', set: 'gate', seconds: 900, ...tests('tools/adapters/typescript.e2e.ts'), needs: ['postgres'] },
-  { name: 'backup', set: 'gate', seconds: 70, ...tests('e2e/restore/backup.e2e.ts'), needs: ['go'] },
+  { name: 'backup', set: 'gate', seconds: 450, ...tests('e2e/restore/backup(-histories|-mistreated)?.e2e.ts'), needs: ['go'] },
   { name: 'faults/short', set: 'gate', seconds: 290, ...tests('e2e/slow/.*.e2e.ts'), needs: ['python'] },
   { name: 'e2e/cluster', set: 'gate', seconds: 260, ...tests('e2e/(cluster|regions|watch)/.*.e2e.ts'), needs: ['nats-server'] },
   { name: 'e2e/objects', set: 'gate', seconds: 290, ...tests('e2e/(objects|restore)/.*.e2e.ts') },
