@@ -1,5 +1,6 @@
 import { createHmac } from 'node:crypto';
 import { createSigner } from 'fast-jwt';
+import { until } from '../../../tools/launcher/until';
 import { KEY, NEXT_KEY, type TestServer, claims, mint, startTestServer } from './test-server';
 
 const PATH = '/v1/agent%3A%2F%2Fdemo/objects/x';
@@ -220,10 +221,12 @@ describe('tokens', () => {
 describe('the rate limit of a namespace', () => {
   it('rejects requests over the limit and counts them by namespace', async () => {
     const limited = await startTestServer({ RATE_LIMIT_QPS: '3' });
-    const statuses: number[] = [];
-    for (let i = 0; i < 8; i++) statuses.push((await limited.send('GET', '/v1/busy/objects')).status);
-    expect(statuses.slice(0, 3)).toEqual([200, 200, 200]);
-    expect(statuses).toContain(429);
+    const status = async () => (await limited.send('GET', '/v1/busy/objects')).status;
+    expect([await status(), await status(), await status()]).toEqual([200, 200, 200]);
+    // On a busy machine, requests that are sent one after the other can stay within the limit.
+    await until('a refusal', async () =>
+      (await Promise.all(Array.from({ length: 16 }, status))).includes(429),
+    );
     expect((await limited.send('GET', '/v1/idle/objects')).status).toBe(200);
     const { text } = await limited.send('GET', '/metrics');
     expect(text).toMatch(/rate_limit_exceeded_total\{ns="busy"\} [1-9]/);

@@ -15,6 +15,8 @@ let test: TestServer;
 let ns: string;
 let namespaces = 0;
 
+/** For a hook that does the work of all routes, which would otherwise have the deadline of a single test. */
+const SHARED_SETUP_TIMEOUT_MS = 600_000;
 const TEXT = { 'content-type': 'text/plain' };
 const MERGE_PATCH = { 'content-type': 'application/merge-patch+json' };
 const LEASE = { key: 'held', owner: 'me' };
@@ -231,7 +233,7 @@ describe('after an erasure', () => {
     expect(allText()).toContain('key-of-ada');
     for ({ ns } of sent.values()) erasures.push(await send(post('/erase', { prefix: 'unrelated' })));
     for (const erasure of erasures) await erased(erasure);
-  });
+  }, SHARED_SETUP_TIMEOUT_MS);
 
   it.each(Object.keys(WRITES))('%s has lost its key, and still happens once', async (route) => {
     const { request, first, ns: own } = sent.get(route)!;

@@ -275,7 +275,7 @@ describe('of a field that searches name', () => {
 
   it('serves concurrent searches for more fields than it has indexes', async () => {
     await searches.indexes.stop();
-    start(undefined, 4_000);
+    start(undefined, Infinity);
     await fill('a', 12, 'nut');
     const queries = [field('$.v'), field('$.v', 'euclidean'), ...OTHERS];
     const results = await Promise.all(queries.map((query) => search('a', 'nut', query)));

@@ -12,7 +12,7 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { tmpdir } from 'node:os';
+import os, { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { GroupId } from '#contracts';
 import { StateCorruption } from '#replication';
@@ -33,8 +33,13 @@ beforeEach(() => {
   dataDir = join(root, 'data');
   groups = join(dataDir, 'groups');
   mkdirSync(dataDir);
+  // Other test files create views at the same time.
+  jest.spyOn(os, 'tmpdir').mockReturnValue(root);
 });
-afterEach(() => rmSync(root, { recursive: true }));
+afterEach(() => {
+  jest.restoreAllMocks();
+  rmSync(root, { recursive: true });
+});
 
 /** Returns the names, modification times and contents of everything under a folder. */
 function snapshotOf(folder: string): readonly string[] {
