@@ -111,6 +111,7 @@ export class HistoryGate {
     this.claimed = claims && root;
     this.watches.delete(`claim ${root}`);
     uploader.isOpen = true;
+    if (standing !== 'held' && others.length === 0) await uploader.progress.createIfAbsent();
     return uploader;
   }
 

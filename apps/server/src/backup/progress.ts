@@ -72,6 +72,14 @@ export class Progress {
     if (own.length > 0) this.advanceRetention();
   }
 
+  /** For a node's first claim. A restore would take a claim without a checkpoint for a sign that the checkpoint is lost. */
+  async createIfAbsent(): Promise<void> {
+    const { target, root, node, name, sinceMs, trustedMs } = this.options;
+    const key = checkpointKey(root, name);
+    if ((await target.list(key)).includes(key)) return;
+    await putVerified(target, key, encodeCheckpoint({ node, groups: [], writtenMs: trustedMs(), sinceMs }));
+  }
+
   /** Stores new marks. `pins` has the groups that the region held at `timeMs`. */
   async store(
     reached: readonly { readonly mark: Mark; readonly backup: GroupBackup }[],

@@ -52,10 +52,10 @@ export class Uploader {
   readonly root: string;
   /** Every write to the target fails unless this is set. */
   isOpen = false;
+  readonly progress: Progress;
   readonly others: OtherHistories;
   private readonly target: BackupTarget;
   private readonly groups = new Map<GroupId, GroupBackup>();
-  private readonly progress: Progress;
   /** For each uploaded group, the newest mark from a time when all of its needed objects were known to be intact. */
   private readonly verified = new Map<GroupId, Mark>();
   private own: readonly GroupId[] = [];
