@@ -251,6 +251,7 @@ export class RestoreModel {
       this.first.dataDir,
       ...atMoment(this.targets.get(region) ?? '', point.timeMs),
     ]);
+    this.oracle.restored();
     await this.start(this.first);
     this.compare('the restored node', point, region, await this.dump());
     this.namespaces = [...new Set(point.objects.map(({ ns }) => ns))];

@@ -19,10 +19,16 @@ export class RestoreOracle {
   /** The moments that the metric has reported as backed up. No later request may take one away. */
   readonly promised = new Set<Recorded>();
   private readonly erasures: { timeMs: number; ns: string; id: string }[] = [];
+  /** The times at which a restore has begun a new cluster. */
+  private readonly restoresMs: number[] = [];
   private readonly pins = new Map<string, string>();
 
   erased(ns: string, id: string): void {
     this.erasures.push({ timeMs: Date.now(), ns, id });
+  }
+
+  restored(): void {
+    this.restoresMs.push(Date.now());
   }
 
   /** The namespace leaves all other regions, with its past. */
@@ -46,9 +52,12 @@ export class RestoreOracle {
       .map(({ timeMs }) => new Date(timeMs).toISOString());
   }
 
-  /** Returns the objects that a restore in a region must yield. Erasures change named snapshots, but not backups. */
+  /** Returns the objects that a restore in a region must yield. Erasures change all named snapshots. A backup repeats those of the moment's own cluster. */
   expected(point: Recorded | RecordedSnapshot, region: string): readonly DumpedObject[] {
-    const erasures = 'id' in point ? this.erasures.filter(({ timeMs }) => timeMs > point.timeMs) : [];
+    const successorMs = 'id' in point ? undefined : this.restoresMs.find((timeMs) => timeMs > point.timeMs);
+    const erasures = this.erasures.filter(
+      ({ timeMs }) => point.timeMs < timeMs && timeMs < (successorMs ?? Infinity),
+    );
     return point.objects.filter(
       ({ ns, id }) =>
         (this.pins.get(ns) ?? region) === region && !erasures.some((one) => one.ns === ns && one.id === id),

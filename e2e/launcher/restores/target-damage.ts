@@ -7,7 +7,7 @@ export interface Damage {
   readonly kind: (typeof DAMAGE_KINDS)[number];
   /** The path of the file, relative to the target. */
   readonly key: string;
-  undo(): void;
+  readonly undo: () => void;
 }
 
 /** Files that others leave in a folder, relative to the folder of an object. */
