@@ -116,16 +116,7 @@ export async function buildRestored(
       await store.flush();
     }
     await beginLog(path.join(building, 'wal'), groups);
-    const identity: NodeIdentity = {
-      clusterId: randomBytes(16).toString('hex'),
-      member,
-      name: self.name,
-      incarnation,
-      founders: [{ ...self, member }],
-      founder: true,
-      begun: true,
-      homeGroups,
-    };
+    const identity = identityOf({ ...self, member }, homeGroups);
     await identities.save(identity);
     const skippedErasures = later.filter(isSkipped);
     return {
@@ -141,6 +132,13 @@ export async function buildRestored(
   } finally {
     for (const store of opened.values()) await store.close();
   }
+}
+
+/** The restored node is the only initial member of a new cluster. */
+function identityOf(self: NodeIdentity['founders'][number], homeGroups: number): NodeIdentity {
+  const { member, name, incarnation } = self;
+  const clusterId = randomBytes(16).toString('hex');
+  return { clusterId, member, name, incarnation, founders: [self], founder: true, begun: true, homeGroups };
 }
 
 /** Returns the name, the region and the address of the restored node. */
