@@ -80,7 +80,7 @@ export function isGivenUp(group: GroupId, { groups }: Pick<Directory, 'groups'>)
 export function cannotErase(group: GroupId, directory: Directory): boolean {
   const document = directory.groups.get(group);
   if (document === undefined) return false;
-  return hasLostQuorum(document, directory.nodes) || isAbandoned(document, directory);
+  return wasEnded(document) || hasLostQuorum(document, directory.nodes);
 }
 
 /** Whether so many voters of a group were removed that it can never commit again. */
