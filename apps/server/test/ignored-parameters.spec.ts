@@ -36,6 +36,7 @@ it('every admin route without a body names the parameter, or refuses it', async 
     '/admin/cluster/nodes/{node_id}',
     '/admin/dump',
     '/admin/namespaces/{ns}/removal',
+    '/admin/namespaces/{ns}/reopen',
     '/admin/trim-wal',
   ]);
 });

@@ -168,6 +168,7 @@ describe('the OpenAPI document', () => {
       'GET /admin/dump',
       // A removal would refuse the writes of the later tests.
       ...['GET', 'POST'].map((method) => `${method} /admin/namespaces/{ns}/removal`),
+      'POST /admin/namespaces/{ns}/reopen',
       'GET /v1/{ns}/erasures/{id}',
       'GET /v1/{ns}/feed',
       'GET /v1/{ns}/watch',

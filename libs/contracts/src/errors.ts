@@ -64,6 +64,7 @@ export interface ErrorExtras {
   readonly region?: string;
   readonly allowed_regions?: readonly string[];
   readonly serving_regions?: readonly string[];
+  readonly given_up_group?: number;
   readonly owner?: string;
   readonly expires_at?: string;
   /** The end of a stream, and whether it is closed. */

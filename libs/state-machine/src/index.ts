@@ -84,7 +84,13 @@ export { owesAnyRepair } from './rows/repair-rows';
 export { namespaceNamedBy, RowsOfNamespace } from './snapshots/rows-of-namespace';
 export { refuseDiscarded } from './rows/restores';
 export { draftNumbers, hasDraft, namesWithDrafts } from './rows/fork-rows';
-export { forgottenNamePages, hasForgottenNames, mayBeForgotten } from './rows/forgotten-names';
+export {
+  forgottenName,
+  forgottenNamePages,
+  forgottenPositions,
+  hasForgottenNames,
+  mayBeForgotten,
+} from './rows/forgotten-names';
 export { STEP_BYTES, type Steps } from './store/steps';
 export { markRestored, skipPositions } from './snapshots/skip-positions';
 export { type ObjectScan, openScan } from './query/object-scan';
@@ -92,6 +98,7 @@ export {
   type ChangesPage,
   firstAvailable,
   firstWatchable,
+  hasChangeThrough,
   limitedDetail,
   newestChange,
   oldestCommit,

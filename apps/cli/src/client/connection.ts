@@ -146,6 +146,7 @@ function adviceFor(error: ApiError): string {
     case 'region_not_allowed':
       return `\nUse a node in ${problem.allowed_regions?.join(' or ') ?? 'another region'} with --endpoint.`;
     case 'no_leader':
+      if ('given_up_group' in problem) return '';
       return '\nRetry in a few seconds. If the error persists, too few nodes are running: see agentstate cluster status.';
     case 'not_ready':
     case 'draining':

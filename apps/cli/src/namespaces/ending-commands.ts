@@ -103,7 +103,11 @@ export function removalCommand(terminal: Terminal): Command {
     });
 }
 
-async function confirm({ person }: Terminal, { yes }: EndingOptions, consequence: string): Promise<void> {
+export async function confirm(
+  { person }: Terminal,
+  { yes }: EndingOptions,
+  consequence: string,
+): Promise<void> {
   if (yes) return;
   if (person === undefined) throw new UsageError(`${consequence} Add --yes to confirm.`);
   const reply = await person.ask(`${consequence} Continue? [y/N] `);

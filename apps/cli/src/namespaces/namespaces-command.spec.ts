@@ -128,6 +128,22 @@ test('remove waits for the receipt', async () => {
   expect(received()).toEqual([`POST ${PATH}/removal`, `GET ${PATH}/removal`]);
 });
 
+test('reopen needs a confirmation, and repeats its request while that makes progress', async () => {
+  const pending = [{ ns: 't/b', reason: 'It is not reopened yet.' }];
+  const next = { status: 200, text: JSON.stringify({ reopened: ['t/b'], pending: [] }) };
+  node.reply = { status: 200, text: JSON.stringify({ reopened: ['t/*'], pending }), next };
+  expect((await run('reopen t/*')).code).toBe(2);
+  expect(await run('reopen t/* --yes')).toEqual({ out: 'reopened t/*\nreopened t/b\n', err: '', code: 0 });
+  expect(received()).toEqual(Array(2).fill('POST /admin/namespaces/t%2F*/reopen'));
+});
+
+test('reopen fails while a name may refuse writes', async () => {
+  const pending = [{ ns: 't/*', reason: 'Group 4 has no leader.' }];
+  node.reply = { status: 200, text: JSON.stringify({ reopened: [], pending }) };
+  const { out, err, code } = await run('reopen t/* --yes');
+  expect([code, out, err]).toEqual([1, '', expect.stringContaining('t/*: Group 4 has no leader.')]);
+});
+
 test('remove warns of a name without data and settings', async () => {
   const removal = { id: '7', ns: 'typo', state: 'queued', objects: 0, versions: 0, waiting_for: [] };
   node.reply = { status: 202, text: JSON.stringify({ ...removal, found_nothing: true }) };

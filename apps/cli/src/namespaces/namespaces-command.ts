@@ -13,6 +13,7 @@ import { type Terminal, UsageError } from '../terminal';
 import { describeSeconds, durationSeconds, sizeBytes } from '../token/duration';
 import { deleteCommand, pathOf, removalCommand, removeCommand } from './ending-commands';
 import { listNamespaces, type NamespaceList, reportUnreachable } from './namespace-list';
+import { reopenCommand } from './reopen-command';
 
 const NO_LIST: NamespaceList = { namespaces: [], failure: undefined };
 /** Each attempt already waits for an election, and an error still has the reachable namespaces. */
@@ -62,7 +63,8 @@ export function namespacesCommand(terminal: Terminal): Command {
     .addCommand(setCommand(terminal))
     .addCommand(deleteCommand(terminal))
     .addCommand(removeCommand(terminal))
-    .addCommand(removalCommand(terminal));
+    .addCommand(removalCommand(terminal))
+    .addCommand(reopenCommand(terminal));
 }
 
 function listCommand(terminal: Terminal): Command {

@@ -18,12 +18,13 @@ import type { Clock } from '../ports';
 import { FORK_RECORDS_LEVEL, STREAMS_LEVEL } from '../protocol/levels';
 import { levelOfRead, type ReadOptions, type ReadResponse, type RequestOptions } from '../protocol/reads';
 import type { Directory } from './directory';
+import { refuseLostName } from './lost-names';
 import type { Routing } from './routing';
 
 export interface RouterOptions {
   readonly driver: Driver;
   readonly routing: Routing;
-  readonly directory: Pick<Directory, 'commandLevel' | 'groups'>;
+  readonly directory: Pick<Directory, 'commandLevel' | 'groups' | 'namespaces' | 'patterns' | 'groupOf'>;
   readonly region: string;
   readonly forwarding: Forwarding;
   readonly clock: Clock;
@@ -152,7 +153,7 @@ export class Router {
     timeoutMs: number,
     run: (group: GroupId, leftMs: number) => Promise<Answer>,
   ): Promise<Answer> {
-    const { routing, clock, leaderPatienceMs } = this.options;
+    const { routing, directory, clock, leaderPatienceMs } = this.options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     let isWaiting = false;
     let isLed = true;
@@ -166,6 +167,7 @@ export class Router {
           if (routing.knows(ns)) return await run(routing.groupOf(ns), leftMs);
         } catch (error) {
           isLed = !isLeaderless(error);
+          if (!isLed || isMoved(error)) refuseLostName(ns, directory);
           if (!isLed && this.options.isLost(routing.groupOf(ns))) throw new Unreadable();
           if (!isLed) leaderDeadlineMs = Math.min(leaderDeadlineMs, clock.monotonicMs() + leaderPatienceMs);
           const isTransient = isLed

@@ -21,6 +21,7 @@ import type { FollowedStream } from '../features/changes/watches';
 import type { NamespaceOperations } from '../features/namespaces/namespace-operations';
 import type { PoolOperations } from '../features/pools/pools-part';
 import type { RemovalOperations } from '../features/removals/removals';
+import type { Reopenings } from '../features/reopening/reopenings';
 import type { SearchOperations } from '../features/search/search-part';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
 import type { TimeOperations } from '../features/time/time-part';
@@ -113,6 +114,7 @@ export interface Engine {
   readonly rewinds: RewindsPart['operations'];
   readonly namespaces: NamespaceOperations;
   readonly removals: RemovalOperations;
+  readonly reopenings: Pick<Reopenings, 'reopen'>;
   readonly snapshots: SnapshotOperations;
   /** Returns the disks for which the move, the indexes and the erasures of a namespace wait. It asks every node. */
   shortagesOf(ns: string): Promise<readonly Shortage[]>;

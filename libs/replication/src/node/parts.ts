@@ -22,6 +22,7 @@ import { type PoolOperations, poolsPart } from '../features/pools/pools-part';
 import { quotasPart, type QuotasPart } from '../features/quotas/quotas-part';
 import { regionsPart } from '../features/regions/regions-part';
 import { type RemovalsPart, removalsPart } from '../features/removals/removals-part';
+import { Reopenings } from '../features/reopening/reopenings';
 import { type RepairPart, repairPart } from '../features/repair/repair-part';
 import { type ReservationsPart, reservationsPart } from '../features/reservations/reservations-part';
 import { retentionPart } from '../features/retention/retention-part';
@@ -45,6 +46,7 @@ export interface Features {
     readonly backupHistories: BackupHistories;
     readonly namespaces: NamespacesPart['operations'];
     readonly removals: RemovalsPart['operations'];
+    readonly reopenings: Reopenings;
     readonly forks: ForksPart['operations'];
     readonly rewinds: RewindsPart['operations'];
     readonly snapshots: SnapshotsPart['operations'];
@@ -127,6 +129,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       backupHistories: backupHistories.operations,
       namespaces: namespaces.operations,
       removals: removals.operations,
+      reopenings: new Reopenings(context),
       forks: forks.operations,
       rewinds: rewinds.operations,
       snapshots: snapshots.operations,

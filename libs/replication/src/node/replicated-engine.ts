@@ -42,6 +42,7 @@ export function replicatedEngine(
     followStream: (stream, reader) => watches.followStream(stream, reader),
     leaderHint: (ns) => leaderHint(context, ns),
     removals: operations.removals,
+    reopenings: operations.reopenings,
     startErasureRound: operations.startErasureRound,
     shortagesOf: operations.shortagesOf,
     readiness: () => readinessOf(context, parts),

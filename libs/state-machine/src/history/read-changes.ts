@@ -195,6 +195,15 @@ export function firstWatchable(reader: StateReader, ns: string): CommitSeq {
   return Math.max(readApplied(reader).historyFloor, compactedThrough + 1, erasedThrough + 1) as CommitSeq;
 }
 
+/** Whether a namespace has a change at or before a position, in its history or as the version of a live object. */
+export function hasChangeThrough(reader: StateReader, ns: string, seq: CommitSeq): boolean {
+  const namespace = readNamespace(reader, ns);
+  if (namespace === undefined) return false;
+  const { number } = namespace;
+  const [first] = reader.scan({ gte: changeKey(number, 0, 0), lt: changeKey(number, seq + 1, 0), limit: 1 });
+  return first !== undefined;
+}
+
 /** The oldest retained commit. The leader uses it to decide when to propose compaction. */
 export function oldestCommit(
   reader: StateReader,

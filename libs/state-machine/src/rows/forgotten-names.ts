@@ -51,7 +51,11 @@ export function* forgottenNamePages(reader: StateReader): Generator<readonly For
 }
 
 export function recordForgotten(rows: Overlay, ns: string, commitSeq: CommitSeq): void {
-  storeForgotten(rows, { hash: hashOf(ns), commitSeq });
+  storeForgotten(rows, forgottenName(ns, commitSeq));
+}
+
+export function forgottenName(ns: string, commitSeq: CommitSeq): ForgottenName {
+  return { hash: hashOf(ns), commitSeq };
 }
 
 /** Adds an entry, or raises its position. */

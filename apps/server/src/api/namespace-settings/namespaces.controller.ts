@@ -4,10 +4,12 @@ import type { FastifyReply } from 'fastify';
 import { pathParameter } from '../../http/identifiers';
 import type { HttpRequest } from '../../pipeline';
 import { Route } from '../openapi';
+import { NoParameters } from '../requests/parameters';
 import { SearchSettingsDto } from '../search/search-settings.dto';
 import { DeleteSettingsParameters, NamespaceSettingsDto } from './namespace-settings.dto';
 import { NamespaceView } from './namespace.view';
 import { NamespacesService } from './namespaces.service';
+import { ReopeningView } from './reopening.view';
 
 @ApiTags('admin')
 @Controller()
@@ -55,6 +57,18 @@ export class NamespacesController {
   })
   setSearch(request: HttpRequest<SearchSettingsDto>): Promise<NamespaceView> {
     return this.namespaces.setSearch(pathParameter(request.params, 'ns'), request.body);
+  }
+
+  @Route('POST /admin/namespaces/:ns/reopen', {
+    capability: 'ADMIN',
+    query: NoParameters,
+    summary:
+      'Make the names of groups that were given up usable again, empty and with their settings. Takes a namespace or a pattern',
+    response: ReopeningView,
+    errors: ['conflict'],
+  })
+  reopen(request: HttpRequest): Promise<ReopeningView> {
+    return this.namespaces.reopen(pathParameter(request.params, 'ns'));
   }
 
   @Route('DELETE /admin/namespaces/:ns', {

@@ -17,6 +17,7 @@ import { type SearchSettingsDto, searchSettingsOf } from '../search/search-setti
 import { givenUpViews } from '../snapshots/snapshots-given-up.view';
 import type { NamespaceSettingsDto } from './namespace-settings.dto';
 import type { NamespaceView } from './namespace.view';
+import type { ReopeningView } from './reopening.view';
 
 const INDEXES_TIMEOUT_MS = 2_000;
 const DEFAULTS = { reads: 'quorum', runs: 'open' } as const;
@@ -67,6 +68,10 @@ export class NamespacesService {
 
   async remove(ns: string, isConfirmed: boolean): Promise<void> {
     if (!(await this.engine.namespaces.remove(checkName(ns), { isConfirmed }))) throw notConfigured();
+  }
+
+  reopen(name: string): Promise<ReopeningView> {
+    return this.engine.reopenings.reopen(checkName(name));
   }
 
   /** The end of the removal would delete these settings, and the next tenant of that name would lack its pin. */

@@ -233,4 +233,11 @@ class ProblemView {
     description: 'Only with not_ready, during a change of the region pin',
   })
   serving_regions?: readonly string[];
+
+  @ApiProperty({
+    required: false,
+    type: 'integer',
+    description: 'Only with no_leader, if the namespace must be reopened',
+  })
+  given_up_group?: number;
 }

@@ -4,6 +4,7 @@ import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { isPattern, prefixOf } from '../../group/prefix-map';
 import type { WatchBus } from './watch-bus';
+import { watchableFrom } from './watchable-history';
 import { WatchedHistory } from './watched-history';
 import { Watches } from './watches';
 
@@ -27,6 +28,7 @@ export function changesPart(
     ...context,
     bus,
     groupOf: (ns) => routing.groupOf(ns),
+    watchableFrom: watchableFrom(context),
     mayHave: (member, group) => regionPolicy.allows(group, member),
   });
   const hub = new WatchHub({

@@ -1,13 +1,15 @@
 import type { ChangeBatch, CommitSeq, MemberId } from '#contracts';
-import { firstWatchable, newestChange, readChangeParts } from '#state-machine';
+import { newestChange, readChangeParts } from '#state-machine';
 import type { Clock } from '../../ports';
 import { encodeChangesResponse, type ChangesRequest } from './history-messages';
 import { HISTORY_LIMITS } from './history-limits';
 import type { ReplicaFor } from './local-history';
+import type { WatchableFrom } from './watchable-history';
 
 export interface ChangesServiceOptions {
   readonly clock: Clock;
   readonly replica: ReplicaFor;
+  readonly watchableFrom: WatchableFrom;
 }
 
 /** Serves pages of this node's changes to other nodes, immediately or when there is a new change. */
@@ -41,16 +43,18 @@ export class ChangesService {
   }
 
   private hasChanges(asker: MemberId, { group, ns, from }: ChangesRequest): boolean {
-    const { store } = this.options.replica(asker, group, ns);
-    return newestChange(store, ns) >= from || firstWatchable(store, ns) > from;
+    const replica = this.options.replica(asker, group, ns);
+    return newestChange(replica.store, ns) >= from || this.options.watchableFrom(replica, ns) > from;
   }
 
   private read(asker: MemberId, { group, ns, from, maxBytes, detail, skip }: ChangesRequest): Uint8Array {
-    const { store, commitSeq } = this.options.replica(asker, group, ns);
+    const replica = this.options.replica(asker, group, ns);
+    const { store, commitSeq } = replica;
     const bytes = Math.min(maxBytes, HISTORY_LIMITS.pageBytes);
     const parts = { skip: skip ?? 0, bytes: skip === undefined ? Infinity : HISTORY_LIMITS.partBytes };
     const page = readChangeParts(store, { ns, from: from as CommitSeq, maxBytes: bytes, detail }, parts);
-    return encodeChangesResponse({ position: commitSeq, firstAvailable: firstWatchable(store, ns), ...page });
+    const firstAvailable = this.options.watchableFrom(replica, ns);
+    return encodeChangesResponse({ position: commitSeq, firstAvailable, ...page });
   }
 
   private change(ns: string, waitMs: number): Promise<void> {

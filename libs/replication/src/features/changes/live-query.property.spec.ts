@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { decodeChangeBatches, encodeChangeBatches } from '#codec';
 import { StateError, type Command, type CommitSeq, type QueryRequest } from '#contracts';
+import { firstWatchable } from '#state-machine';
 import {
   applyNext,
   indexedHistory,
@@ -167,7 +168,12 @@ function run(
       return model.commitSeq;
     },
   } as unknown as Replica;
-  const local = new LocalHistory(replica, { clock, driver: {} as Driver, onWarning: () => undefined });
+  const local = new LocalHistory(replica, {
+    clock,
+    driver: {} as Driver,
+    onWarning: () => undefined,
+    watchableFrom: (_, ns) => firstWatchable(replica.store, ns),
+  });
   const source = isRemote ? remote(local, clock) : local;
   const hub = new WatchHub({ source, clock, limits: LIMITS, observer: OBSERVER });
   const clients: Asking[] = [];

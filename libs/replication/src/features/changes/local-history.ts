@@ -1,10 +1,11 @@
 import { type CommitSeq, type GroupId, type MemberId, StateError } from '#contracts';
-import { firstWatchable, openScan, readChangesInSteps, type StateReader } from '#state-machine';
+import { openScan, readChangesInSteps, type StateReader } from '#state-machine';
 import type { Arrival, ChangePage, ChangeSource, ObjectScan, PageRequest, WatchFilter } from '#watch';
 import type { Clock } from '../../ports';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import { LargeBatches } from './large-batches';
+import type { WatchableFrom } from './watchable-history';
 
 /**
  * Returns the replica that serves a peer's request. Throws `not_ready` if this node can't serve the namespace, and
@@ -15,6 +16,7 @@ export type ReplicaFor = (asker: MemberId, group: GroupId, ns: string) => Replic
 interface LocalHistoryOptions {
   readonly driver: Driver;
   readonly clock: Clock;
+  readonly watchableFrom: WatchableFrom;
   readonly onWarning: (what: string, error: Error) => void;
 }
 
@@ -41,7 +43,7 @@ export class LocalHistory implements ChangeSource {
   }
 
   firstAvailable(ns: string): CommitSeq {
-    return firstWatchable(this.replica.store, ns);
+    return this.options.watchableFrom(this.replica, ns);
   }
 
   changes(request: PageRequest, arrive: Arrival<ChangePage>): ChangePage | undefined {

@@ -13,7 +13,7 @@ import {
   type Operation,
   ReplacedDetail,
 } from '#contracts';
-import { readApplied, readChanges } from '#state-machine';
+import { firstWatchable, readApplied, readChanges } from '#state-machine';
 import { applyNext, MemoryStateStore, RecordingSink, SimClock, SILENT_WATCH_OBSERVER } from '#testkit';
 import { WatchHub, type WatchLimits } from '#watch';
 import type { Network } from '../../ports';
@@ -66,6 +66,7 @@ const [READER, HOLDER, RELAY] = [memberId(1), memberId(2), memberId(3)];
 function clientOf(afterResponse = (): unknown => undefined): ReplicaClient {
   const service = new ChangesService({
     clock: new SimClock(),
+    watchableFrom: (_, ns) => firstWatchable(store, ns),
     replica: () => ({ store, commitSeq: readApplied(store).commitSeq }) as unknown as Replica,
   });
   const tails = new SharedTails(new SimClock(), (request) => fetchPage(client, request));

@@ -34,6 +34,7 @@ import { refuseScanDuringRewind } from './rewound-scans';
 import { ScanService } from './scan-service';
 import { partOf } from './shared-tails';
 import type { WatchBus } from './watch-bus';
+import type { WatchableFrom } from './watchable-history';
 
 export interface WatchedHistoryOptions {
   readonly member: MemberId;
@@ -49,6 +50,7 @@ export interface WatchedHistoryOptions {
   /** Optional fast transport between nodes. Without it, changes come from the local replica or over the peer links. */
   readonly bus?: WatchBus;
   readonly groupOf: (ns: string) => GroupId;
+  readonly watchableFrom: WatchableFrom;
   /** Whether a node may receive the data of a group. */
   readonly mayHave: (member: MemberId, group: GroupId) => boolean;
   readonly onWarning: (what: string, error: Error) => void;
@@ -69,7 +71,7 @@ export class WatchedHistory implements ChangeSource {
   private readonly locals = new WeakMap<Replica, LocalHistory>();
 
   constructor(private readonly options: WatchedHistoryOptions) {
-    const { clock, random, directory } = options;
+    const { clock, random, directory, watchableFrom } = options;
     this.remote = new RemoteHistory(new ReplicaClient(options), options.groupOf);
     this.relay = new RegionRelay(options);
     this.remoteTailer = new RemoteTailer({
@@ -94,7 +96,7 @@ export class WatchedHistory implements ChangeSource {
         onMessage: (message) => this.receive(message),
       });
     bus?.onChange(() => this.remoteTailer.wake());
-    this.changesService = new ChangesService({ clock, replica });
+    this.changesService = new ChangesService({ clock, replica, watchableFrom });
     this.scanService = new ScanService({ clock, random, replica });
   }
 

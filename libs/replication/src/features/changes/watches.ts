@@ -1,5 +1,7 @@
 import { type CommitSeq, StateError } from '#contracts';
 import type { StreamReader, WatchHandle, WatchHub, WatchRequest, WatchSink, WatchStats } from '#watch';
+import type { Directory } from '../../cluster/directory';
+import { refuseLostName } from '../../cluster/lost-names';
 import type { Router } from '../../cluster/router';
 import type { Routing } from '../../cluster/routing';
 import type { WatchedHistory } from './watched-history';
@@ -17,6 +19,7 @@ export interface WatchesOptions {
   readonly history: WatchedHistory;
   readonly router: Router;
   readonly routing: Routing;
+  readonly directory: Directory;
 }
 
 /** Starts the watches of clients, once this node can supply the history that they request. */
@@ -43,9 +46,10 @@ export class Watches {
     from: CommitSeq | undefined,
     subscribe: (hub: WatchHub) => Handle,
   ): Promise<Handle> {
-    const { hub, history, router, routing } = this.options;
+    const { hub, history, router, routing, directory } = this.options;
     router.refuseWhenDraining();
     routing.refuseOutside(ns);
+    refuseLostName(ns, directory);
     await history.reach(ns, from);
     router.refuseWhenDraining();
     if (!history.knows(ns))

@@ -2,9 +2,7 @@ import {
   type FieldError,
   type GroupId,
   LIMITS,
-  type LogIndex,
   type MemberId,
-  META_GROUP,
   RESERVED_NAMESPACE_PREFIX,
   type SearchSettings,
   RUNS_LEVEL,
@@ -21,6 +19,8 @@ import { withFormerHomes, withScrubbing } from '../../cluster/earlier-groups';
 import { effectiveSettings } from '../../cluster/effective-settings';
 import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times';
 import { cannotBegin, isGivenUp, isServing, wasEnded } from '../../cluster/groups-in-use';
+import { knownToAll } from '../../cluster/known-to-all';
+import { reopenCommand } from '../../cluster/lost-names';
 import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement, isPlacedBy, placementOf, setsPlacement } from '../../cluster/namespace-placement';
 import type { Routing } from '../../cluster/routing';
@@ -46,9 +46,8 @@ export interface NamespaceAdminOptions extends GroupTimes {
   readonly cancelMove: NamespaceMover['cancel'];
 }
 
-/** Timeouts for a change to complete and to reach all nodes, and the interval between checks. */
+/** Timeout for a change to complete, and the interval between checks. */
 const SETTLE_TIMEOUT_MS = 10_000;
-const KNOWN_TIMEOUT_MS = 3_000;
 const LOOK_AGAIN_MS = 20;
 /** Other requests may write the same documents; each attempt starts from their newest versions. */
 const ATTEMPTS = 10;
@@ -190,7 +189,7 @@ export class NamespaceAdmin implements NamespaceOperations {
     await this.decide(name, wanted);
     await this.options.writer.refreshed();
     await this.waitWhile(() => this.view(name).isMoving);
-    await this.knownToAll();
+    await knownToAll(this.options);
     return this.view(name);
   }
 
@@ -239,7 +238,8 @@ export class NamespaceAdmin implements NamespaceOperations {
     const lost = patterns.homesOf(prefix)?.find((group) => isGivenUp(group, directory));
     // A first placement of its own changes the pattern's homes, which would wait for the lost group indefinitely.
     const getsHomes = setsPlacement(settings) && patterns.get(prefix)?.homes === undefined;
-    if (lost !== undefined && (getsHomes || !isPlacedBy(effective, lost, directory))) throw givenUp(lost);
+    if (lost !== undefined && (getsHomes || !isPlacedBy(effective, lost, directory)))
+      throw givenUp(lost, patternOf(patterns.homePatternOf(prefix)?.prefix ?? prefix));
     const known = patterns.get(prefix) ?? { prefix, generation: 0 };
     const pattern = withoutAllowedGroups({ ...known, settings, dropped, isPending: true }, directory);
     return writer.placePattern(pattern, directory);
@@ -271,7 +271,7 @@ export class NamespaceAdmin implements NamespaceOperations {
         { retry_after: 1 },
       );
     }
-    if (isGivenUp(document.group, this.options.directory)) throw givenUp(document.group);
+    if (isGivenUp(document.group, this.options.directory)) throw givenUp(document.group, ns);
     // A move gives the target the later time of the two groups. Only a target without namespaces loses nothing by that.
     const aheadMs = await timeAheadMs(this.options, group, document.group);
     if (aheadMs > 0 || (aheadMs < 0 && isServing(group, this.options.directory)))
@@ -361,20 +361,6 @@ export class NamespaceAdmin implements NamespaceOperations {
     while (holds() && clock.monotonicMs() < deadlineMs) await this.pause();
   }
 
-  private async knownToAll(): Promise<void> {
-    const { driver, clock, gather } = this.options;
-    const index = driver.get(META_GROUP)?.applied ?? (0 as LogIndex);
-    const deadlineMs = clock.monotonicMs() + KNOWN_TIMEOUT_MS;
-    for (;;) {
-      const metas = (await gather()).map(({ replicas }) =>
-        replicas.find(({ group }) => group === META_GROUP),
-      );
-      const isBehind = metas.some((meta) => meta !== undefined && meta.applied < index);
-      if (!isBehind || clock.monotonicMs() >= deadlineMs) return;
-      await this.pause();
-    }
-  }
-
   private view(name: string): NamespaceView {
     const { directory } = this.options;
     const pattern = isPattern(name) ? directory.patterns.get(prefixOf(name)) : undefined;
@@ -386,14 +372,14 @@ export class NamespaceAdmin implements NamespaceOperations {
   }
 }
 
-function refuseReserved(ns: string): void {
+export function refuseReserved(ns: string): void {
   if (!ns.startsWith(RESERVED_NAMESPACE_PREFIX)) return;
   throw new StateError('namespace_denied', `Namespaces under ${RESERVED_NAMESPACE_PREFIX} are reserved.`);
 }
 
-function givenUp(group: GroupId): StateError {
+function givenUp(group: GroupId, name: string): StateError {
   return new StateError(
     'conflict',
-    `Group ${group} was given up with a lost node or in a restore, so its namespaces can't move or change. See docs/operations/disaster-recovery.md.`,
+    `Group ${group} was given up with a lost node or in a restore, so its namespaces can't move or change. To use them again without their data, run: ${reopenCommand(name)}`,
   );
 }

@@ -9,6 +9,7 @@ import {
 import { evaluateRead, readNamespace, readPendingErasure, readRemovalReceipt } from '#state-machine';
 import { parseStored } from '../../cluster/documents';
 import { earlierGroups, joinGivenUp } from '../../cluster/earlier-groups';
+import { refuseLostName } from '../../cluster/lost-names';
 import type { NodeContext } from '../../cluster/node-context';
 import { isMoved, noLeader } from '../../errors';
 import { refuseUnsupported } from '../../group/command-rules';
@@ -166,13 +167,14 @@ export class Removals implements RemovalOperations {
 
   /** Waits for a move or an election. Unlike the router, it also works outside of the namespace's regions. */
   private async inGroupOf<Result>(ns: string, run: (group: GroupId) => Promise<Result>): Promise<Result> {
-    const { routing, clock } = this.context;
+    const { routing, directory, clock } = this.context;
     const deadlineMs = clock.monotonicMs() + TIMEOUT_MS;
     for (;;) {
       try {
         return await run(routing.groupOf(ns));
       } catch (error) {
         if (!isMoved(error) && !isLeaderless(error)) throw error;
+        refuseLostName(ns, directory);
         if (clock.monotonicMs() >= deadlineMs) throw noLeader();
       }
       await new Promise<void>((resolve) => clock.after(ROUTE_AGAIN_MS, resolve));
