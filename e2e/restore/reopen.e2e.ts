@@ -1,6 +1,7 @@
-import { writeFile } from 'node:fs/promises';
+import { readdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../../tools/launcher/scratch';
+import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
 import { Client } from '../launcher/client';
 import { Cluster } from '../launcher/cluster';
@@ -8,6 +9,7 @@ import type { ClusterNode } from '../launcher/cluster-node';
 import { type NamespaceResponse, place } from '../launcher/namespace-admin';
 import { request } from '../launcher/repeated-request';
 import { backedUp, outputOf } from '../launcher/restores/backups';
+import { takeSnapshot } from '../launcher/restores/snapshots';
 
 const US = 'us-west-2';
 const EU = 'eu-west-1';
@@ -67,9 +69,7 @@ test.each([1, 2])(
         for (const node of cluster.nodes) await node.kill();
         for (const node of cluster.nodes) await node.emptyDisk();
 
-        // The new cluster will upload to the same target, so this comes first.
-        const separateDir = await scratch.folder();
-        await outputOf(['restore', '--data-dir', separateDir, '--from', euBackup, '--node-id', eu.name]);
+        const [lostCluster = ''] = await readdir(euBackup);
         await outputOf(['restore', '--data-dir', us.dataDir, '--from', usBackup, '--node-id', us.name]);
         await us.start();
         expect(await reopen(us, 'eu-*', '--yes')).toMatchObject({
@@ -103,6 +103,15 @@ test.each([1, 2])(
         expect((await put(eu, 'eu-1', 'new')) - (await put(us, 'us-1', 'new'))).toBeLessThan(1_000);
         expect(await place(eu, 'eu-large', { max_qps: 500 })).toMatchObject({ state: 'active' });
 
+        // The new cluster uploads to the same target, and has no backup of the lost groups.
+        await backedUp([eu.url]);
+        const separateDir = await scratch.folder();
+        const restore = ['restore', '--data-dir', separateDir, '--from', euBackup, '--node-id', eu.name];
+        expect(await agentstate(restore)).toMatchObject({
+          code: 1,
+          err: expect.stringContaining(lostCluster) as string,
+        });
+        await outputOf([...restore, '--cluster', lostCluster]);
         const separate = await scratch.start({
           dataDir: separateDir,
           environment: { NODE_ID: eu.name, REGION: EU },
@@ -121,3 +130,25 @@ test.each([1, 2])(
   },
   240_000,
 );
+
+/** Goal: no position is assigned twice, although a reopening after a lost node skips more of them than a restore does. */
+test('a snapshot from before a reopening continues above its positions', async () => {
+  await Cluster.with({ nodes: 3, regions: [US, US, EU], hasDirectLinks: true }, async (cluster) => {
+    const [us, , eu] = cluster.nodes as [ClusterNode, ClusterNode, ClusterNode];
+    await cluster.ready();
+    await pin(eu, 'eu-*', EU);
+    const { snapshot_id: snapshot } = await takeSnapshot(us.url);
+    await eu.kill();
+    await until('the removal of the lost node', async () => {
+      const removal = ['cluster', 'remove-node', eu.name, '--accept-data-loss', '--endpoint', us.url];
+      return (await agentstate(removal)).code === 0;
+    });
+    await eu.emptyDisk();
+    await eu.start();
+    await until('the reopening', async () => (await reopen(us, 'eu-*', '--yes')).code === 0);
+    const assigned = await put(eu, 'eu-1', 'new');
+    for (const node of cluster.nodes) await node.terminate();
+    const out = await outputOf(['restore', '--data-dir', us.dataDir, '--snapshot-id', snapshot]);
+    expect(Number(/continues at position (\d+)/.exec(out)?.[1])).toBeGreaterThan(assigned);
+  });
+});

@@ -21,11 +21,13 @@ interface Reached {
  * group as of the snapshot.
  */
 export async function lastPosition(plan: RestorePlan, meta: StateReader): Promise<CommitSeq> {
-  const reached = await (plan.isOfThisLog ? reachedByLog(plan, meta) : reachedByState(plan));
+  // The log only shows the number of its entries. The states also show skips, such as that of a reopened namespace.
+  const byState = await reachedByState(plan);
+  const reached = plan.isOfThisLog ? await reachedByLog(plan, meta) : byState;
   const isUnknown = reached === undefined || plan.backup !== undefined || plan.record.missing !== undefined;
   const gap = isUnknown ? UNKNOWN_GAP : reached.isComplete ? 0 : CLUSTER_GAP;
   const snapshot = Math.max(...plan.record.parts.map(({ commitSeq }) => commitSeq));
-  return (Math.max(snapshot, reached?.position ?? 0) + gap) as CommitSeq;
+  return (Math.max(snapshot, reached?.position ?? 0, byState?.position ?? 0) + gap) as CommitSeq;
 }
 
 async function reachedByLog(plan: RestorePlan, meta: StateReader): Promise<Reached> {
