@@ -64,6 +64,7 @@ export interface Features {
 }
 
 /** The one list of a node's features. A feature that uses another one gets it as an argument. */
+// eslint-disable-next-line max-lines-per-function -- a list without logic, which grows with each feature
 export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTuning): Features {
   const time = timePart(context, settings);
   const access = accessPart(context);
