@@ -12,8 +12,8 @@ const LAYERS = {
   codec: ['contracts'],
   ...Object.fromEntries(L1.map((lib) => [lib, L0])),
   watch: [...L0, 'state-machine'],
-  replication: [...L0, ...L1, 'watch'],
-  ...Object.fromEntries(L3.map((lib) => [lib, [...L0, ...L1, ...L2]])),
+  replication: [...L0, ...L1, 'watch', 'volume'],
+  ...Object.fromEntries(L3.map((lib) => [lib, [...L0, ...L1, ...L2, 'volume']])),
   testkit: [...L0, ...L1, ...L2, ...L3],
   tokens: ['contracts'],
   // A client of the HTTP API, also inside the server.

@@ -1,6 +1,6 @@
-import { statfs } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RocksDatabase } from '@harperfast/rocksdb-js';
+import { spaceOf } from '#volume';
 
 const MIB = 1_048_576;
 const CHECK_MS = 2_000;
@@ -167,8 +167,7 @@ export class DeletionCompaction {
   /** Returns whether this estimate fits on the disk, or else all live rows, which no compaction exceeds. */
   private async makeRoomFor(bytes: number, keptBytes: number): Promise<boolean> {
     const { disk, readRows } = this.options;
-    const { bavail, bsize } = await statfs(this.database.path);
-    const freeBytes = bavail * bsize - MIB - keptBytes;
+    const freeBytes = (await spaceOf(this.database.path)).freeBytes - MIB - keptBytes;
     if (bytes < freeBytes) return true;
     const roomBytes = freeBytes + (keptBytes > 0 ? 0 : (disk?.reserve.bytes ?? 0));
     let liveBytes = 0;

@@ -6,6 +6,7 @@ import { RocksDatabase, Transaction } from '@harperfast/rocksdb-js';
 import { allocate } from '#codec';
 import { StateCorruption, StateDiskFull, type StateStore } from '#replication';
 import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
+import { isDiskFull } from '#volume';
 import { DeletionCompaction, type DiskSpace } from './deletion-compaction';
 import { storeLargeWrite } from './large-write-thread';
 import { manifestDamage } from './manifest-check';
@@ -387,7 +388,7 @@ export function toStateError(location: string, cause: unknown): Error {
   const { message } = cause as { message?: unknown };
   const detail = typeof message === 'string' ? message : String(cause);
   // A full disk is checked first: RocksDB can report a write that it cut short as corruption.
-  if (/no space left|quota exceeded/i.test(detail)) return new StateDiskFull(location, { cause });
+  if (isDiskFull(cause)) return new StateDiskFull(location, { cause });
   if (
     /\bCorruption: |No such file or directory|Input\/output error|Database does not exist|^(ENOENT|EIO): /.test(
       detail,

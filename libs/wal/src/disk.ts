@@ -1,5 +1,6 @@
 import { dirname } from 'node:path';
 import * as fs from 'node:fs';
+import { spaceOf } from '#volume';
 
 /** Called once, on the event loop, never inside the call that started the operation. */
 export type DiskDone = (error: Error | null) => void;
@@ -78,10 +79,10 @@ export const nodeDisk: Disk = {
   remove: (path, done) => fs.unlink(path, (error) => done(error?.code === 'ENOENT' ? null : error)),
   syncFolder,
   freeBytes(folder, done) {
-    fs.statfs(folder, (error, stats) => {
-      if (error !== null) done(error, 0);
-      else done(null, stats.bavail * stats.bsize);
-    });
+    spaceOf(folder).then(
+      ({ freeBytes }) => done(null, freeBytes),
+      (error: Error) => done(error, 0),
+    );
   },
 };
 

@@ -29,9 +29,3 @@ export class LogFormatUnsupported extends Error {
     this.name = 'LogFormatUnsupported';
   }
 }
-
-/** Whether an error of the operating system means that the disk is full or a quota is exhausted. */
-export function isDiskFull(error: Error): boolean {
-  const code = (error as { code?: unknown }).code;
-  return code === 'ENOSPC' || code === 'EDQUOT';
-}

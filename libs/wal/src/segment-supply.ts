@@ -1,6 +1,6 @@
+import { isDiskFull } from '#volume';
 import type { Activity } from './activity';
 import type { Disk, DiskDone, DiskFile } from './disk';
-import { isDiskFull } from './errors';
 import { PREPARED_NAME, type Segment } from './segment';
 
 /** Zeros are written and synced in pieces, so that a sync of the log never queues behind a whole segment. */

@@ -1,5 +1,5 @@
+import { isDiskFull } from '#volume';
 import { completed, type Disk } from './disk';
-import { isDiskFull } from './errors';
 import type { ScannedSegment, TornTail } from './log-scan';
 import { TORN_FOLDER } from './segment';
 
@@ -24,7 +24,7 @@ export async function rewriteTail(
       await saveTornBytes(disk, `${dir}/${TORN_FOLDER}`, `${segment.name}-${torn.offset}`, cut.slice());
     } catch (error) {
       // The cut bytes were never acknowledged. They help an investigation, but a full disk must not prevent a start.
-      if (!isDiskFull(error as Error)) throw error;
+      if (!isDiskFull(error)) throw error;
     }
     cut.fill(0);
   }

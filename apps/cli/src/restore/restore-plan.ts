@@ -1,4 +1,3 @@
-import { statfs } from 'node:fs/promises';
 import { commandTime } from '#codec';
 import { EntryKind, type GroupId } from '#contracts';
 import type {
@@ -214,17 +213,18 @@ async function planSpace(
 ): Promise<'copy' | 'share'> {
   const { partPath } = await import('#snapshots');
   const { RocksCheckpoints } = await import('#storage');
-  const { bavail, bsize } = await statfs(dataDir);
+  const { spaceOf } = await import('#volume');
+  const { freeBytes } = await spaceOf(dataDir);
   const tableBytes = (rawBytes - largeBytes) * STATE_SHARE + LOG_BYTES;
-  if (bavail * bsize >= tableBytes + largeBytes * VALUE_SHARE) return 'copy';
+  if (freeBytes >= tableBytes + largeBytes * VALUE_SHARE) return 'copy';
   const sharedBytes = record.parts
     .filter(({ checkpoint }) => checkpoint)
     .flatMap((part) => new RocksCheckpoints().files(partPath(dataDir, snapshotIdOf(record, part), part)))
     .reduce((sum, { bytes, isValueFile }) => sum + (isValueFile ? bytes : 0), 0);
   const needed = tableBytes + Math.max(0, largeBytes - sharedBytes) * VALUE_SHARE;
-  if (bavail * bsize >= needed) return 'share';
+  if (freeBytes >= needed) return 'share';
   throw new CommandFailure(
-    `not enough space in ${dataDir}: the restore needs about ${megabytes(needed)} MB more, and ${megabytes(bavail * bsize)} MB are free. Free some space and try again.`,
+    `not enough space in ${dataDir}: the restore needs about ${megabytes(needed)} MB more, and ${megabytes(freeBytes)} MB are free. Free some space and try again.`,
   );
 }
 

@@ -1,5 +1,6 @@
-import { existsSync, statfsSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { spaceOfSync } from '#volume';
 
 const DISK_SHARE = 1 / 10;
 /** A start reads the whole log, so a large disk gets no more. */
@@ -18,8 +19,7 @@ export function diskBytesOf(folder: string): number {
   let existing = resolve(folder);
   while (!existsSync(existing) && existing !== dirname(existing)) existing = dirname(existing);
   try {
-    const { blocks, bsize } = statfsSync(existing);
-    return blocks * bsize || Infinity;
+    return spaceOfSync(existing).totalBytes || Infinity;
   } catch {
     // The start reports a folder that it can't use.
     return Infinity;

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { appendFile, rm, stat, statfs } from 'node:fs/promises';
+import { appendFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { spaceOf } from '#volume';
 
 const MIB = 1_048_576;
 /** Enough to open the states of a node without data. */
@@ -62,8 +63,8 @@ export class Ballast {
   private async resize(use: DiskUse | undefined): Promise<void> {
     const { path, segmentBytes, lastFreeBytes } = this;
     this.bytes = (await stat(path).catch(() => undefined))?.size ?? 0;
-    const { bavail, bsize } = await statfs(this.dataDir);
-    const freeBytes = (this.lastFreeBytes = bavail * bsize);
+    const { freeBytes } = await spaceOf(this.dataDir);
+    this.lastFreeBytes = freeBytes;
     const spareBytes = freeBytes - Math.max(segmentBytes, use?.workingBytes ?? 0);
     // A program that is still filling the disk would take this space, too.
     if (spareBytes < 0 && freeBytes > lastFreeBytes - MIB) return this.remove();

@@ -35,6 +35,7 @@ import {
   WriteHung,
   lockFolder,
 } from '#storage';
+import { isDiskFull } from '#volume';
 import { LogCorruption, LogFormatUnsupported, LogRepair, nodeDisk, openLog, type Log } from '#wal';
 import { memoryBudget, type ServerConfig, StartError } from '../config';
 import type { Logger } from '../logging';
@@ -309,8 +310,7 @@ export async function whenDiskHasSpace<Result>(
     try {
       return await step();
     } catch (error) {
-      const { code } = error as NodeJS.ErrnoException;
-      if (!(error instanceof StateDiskFull || code === 'ENOSPC' || code === 'EDQUOT')) throw error;
+      if (!(error instanceof StateDiskFull || isDiskFull(error))) throw error;
       logger.error({ err: error }, 'disk full; the node will start once space is available');
       lifecycle.startingOn = 'waiting for disk space';
       for (const folder of ['groups', 'lock']) await deleteDiagnosticLogs(join(config.dataDir, folder));

@@ -4,6 +4,7 @@ import * as fs from 'node:fs';
 import { basename, join } from 'node:path';
 import { deserialize, serialize } from 'node:v8';
 import { gunzipSync, gzipSync } from 'node:zlib';
+import { spaceOfSync } from '#volume';
 import type { ColumnCache } from './column-cache';
 import { type Layout, Segment } from './segment';
 
@@ -84,8 +85,7 @@ export class IndexFolder<State> {
   }
 
   private write(segment: Segment): void {
-    const { bavail, bsize } = fs.statfsSync(this.path);
-    if (bavail * bsize < this.keptBytes() + segment.unwrittenBytes)
+    if (spaceOfSync(this.path).freeBytes < this.keptBytes() + segment.unwrittenBytes)
       throw new NoRoomForSegment(segment.unwrittenBytes);
     segment.write(join(this.path, `${randomUUID()}.segment`), this.cache);
   }

@@ -1,6 +1,6 @@
-import { statfs } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { StateStore } from '#replication';
+import { spaceOf } from '#volume';
 import { type DiskSpace, inTurn } from '../deletion-compaction';
 import type { Row } from '../derived-scan';
 import type { RocksStateStore } from '../rocks-state-store';
@@ -228,7 +228,7 @@ export class ValueCollector {
   }
 
   private async freeBytes(): Promise<number> {
-    const { bavail, bsize } = await statfs(this.options.reader.files.folder);
-    return bavail * bsize - MIB;
+    const { freeBytes } = await spaceOf(this.options.reader.files.folder);
+    return freeBytes - MIB;
   }
 }

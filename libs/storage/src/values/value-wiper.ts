@@ -1,9 +1,10 @@
 import { hash } from 'node:crypto';
 import { type BigIntStats, readdirSync, renameSync, statSync, writeSync } from 'node:fs';
-import { type FileHandle, open, rm, statfs } from 'node:fs/promises';
+import { type FileHandle, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { StateDiskFull } from '#replication';
+import { spaceOf } from '#volume';
 import { syncFolder } from '../generation-pointer';
 import { copyUsed, PIECE_BYTES, replaceByLink, REPLACEMENT } from './file-copies';
 import { gapsIn, joined, type Span, UsedSpans } from './used-spans';
@@ -85,8 +86,8 @@ export class ValueWiper {
   private async replace(file: LinkedFile, used: readonly Span[], folders: Folders): Promise<void> {
     const { name, stats } = file;
     const [first] = file.folders;
-    const { bavail, bsize } = await statfs(first);
-    if (bavail * bsize - Number(stats.size) < this.keptBytes()) throw new StateDiskFull(first);
+    const { freeBytes } = await spaceOf(first);
+    if (freeBytes - Number(stats.size) < this.keptBytes()) throw new StateDiskFull(first);
     const copy = join(first, REPLACEMENT);
     try {
       await copyUsed(join(first, name), copy, used);

@@ -8,6 +8,7 @@ import {
   type SnapshotCommand,
 } from '#contracts';
 import { readApplied, StatePieces, type Digest } from '#state-machine';
+import { isDiskFull } from '#volume';
 import type { NodeIdentity } from '../../cluster/identity';
 import { isNoRoom } from '../../disk/no-room';
 import { type Clock, StateDiskFull } from '../../ports';
@@ -444,7 +445,7 @@ function indexIn({ parts }: SnapshotRecord, group: GroupId): LogIndex {
 
 function snapshotError(cause: Error): StateError {
   if (isNoRoom(cause)) return cause;
-  if (cause instanceof StateDiskFull || (cause as NodeJS.ErrnoException).code === 'ENOSPC') {
+  if (cause instanceof StateDiskFull || isDiskFull(cause)) {
     return new StateError('storage_full', 'There is no room on the disk for the snapshot.', {}, { cause });
   }
   return new StateError('not_ready', `The snapshot was not taken: ${cause.message}.`, {}, { cause });

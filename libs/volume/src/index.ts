@@ -1,0 +1,2 @@
+export { isDiskFull } from './disk-full';
+export { spaceOf, spaceOfSync, type VolumeSpace } from './space';
