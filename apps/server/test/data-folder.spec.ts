@@ -1,5 +1,16 @@
-import { chmodSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { dirname, join } from 'node:path';
+import { until } from '../../../tools/launcher/until';
 import { serve } from '../src/bootstrap';
 import { testEnvironment } from './test-server';
 
@@ -49,6 +60,34 @@ describe('the data folder', () => {
       rmSync(join(DATA_DIR, name), { recursive: true, force: true });
       renameSync(join(DATA_DIR, 'aside'), join(DATA_DIR, name));
       await start();
+    });
+
+    it('keeps the files of others, and deletes its own leftovers', async () => {
+      const foreign = [
+        'snapshots/monday.snapshot',
+        'snapshots/lost+found/#12',
+        'snapshots/notes.tmp',
+        'snapshots/snap-1.group-1.bak',
+        'snapshots/kept.checkpoint-0/CURRENT',
+        'groups/search/notes/todo',
+        'lock/notes/todo',
+      ];
+      const leftovers = [
+        'snapshots/link.tmp',
+        'snapshots/MANIFEST.tmp',
+        'snapshots/snap-1.group-1.2.tmp',
+        'snapshots/snap-1.group-1.checkpoint-0.tmp.tmp/CURRENT',
+        'groups/search/0f8fad5b-d9cb-469f-a165-70867728950e/left.segment',
+      ];
+      const exists = (name: string): boolean => existsSync(join(DATA_DIR, name));
+      for (const name of [...foreign, ...leftovers]) {
+        mkdirSync(dirname(join(DATA_DIR, name)), { recursive: true });
+        writeFileSync(join(DATA_DIR, name), '');
+      }
+      rmSync(join(DATA_DIR, 'lock', 'CURRENT'));
+      const server = await serve({ ...ENVIRONMENT, DATA_DIR });
+      await until('the leftovers to be deleted', () => !leftovers.some(exists)).finally(() => server.stop());
+      expect(foreign.filter(exists)).toEqual(foreign);
     });
 
     it('gets a missing node.json back from its copy, and prevents the start without both', async () => {

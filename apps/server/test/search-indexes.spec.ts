@@ -214,8 +214,8 @@ it('that the thread opened before it failed at another one is deleted by an eras
   await searches.indexes.stop();
   start();
   const { thread } = searches.indexes;
-  jest.spyOn(thread, 'call').mockImplementationOnce(async () => {
-    await thread.call('openSaved');
+  jest.spyOn(thread, 'call').mockImplementationOnce(async (...call) => {
+    await thread.call(...call);
     throw new Error('the next index is corrupt');
   });
   expect([await searches.indexes.purge(['a']), files()]).toEqual([true, []]);

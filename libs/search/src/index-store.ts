@@ -1,4 +1,3 @@
-import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { indexLost } from './errors';
 import { type IndexSpec, type IndexState, newState, SearchIndex } from './search-index';
@@ -51,10 +50,9 @@ export class IndexStore {
     return this.heldBytes + this.cache.bytes;
   }
 
-  /** Opens the saved indexes, and returns their names. Deletes those that can't be opened. */
-  openSaved(): readonly string[] {
-    const { folder } = this.options;
-    for (const name of existsSync(folder) ? readdirSync(folder) : []) {
+  /** Opens these saved indexes, and returns the names of all open ones. Deletes those that can't be opened. */
+  openSaved(names: readonly string[]): readonly string[] {
+    for (const name of names) {
       const files = this.folderOf(name, true);
       try {
         const saved = files.open();

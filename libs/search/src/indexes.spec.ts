@@ -128,6 +128,13 @@ it('deletes a file that a crash has left without a manifest', () => {
   expect([index.restart(), filesOf(index)]).toEqual([['text'], files]);
 });
 
+it('keeps a file of another program beside its own', () => {
+  const index = new IndexedObjects().change(notes(12)).save();
+  writeFileSync(join(index.folder, 'text', 'notes'), 'x');
+  const files = filesOf(index);
+  expect([index.restart(), filesOf(index)]).toEqual([['text'], files]);
+});
+
 it('leaves no named file on a node without a replica, and still exceeds its memory', () => {
   const index = new IndexedObjects(SETTINGS, 200_000, false);
   for (const word of ['ant', 'bee', 'cat', 'dog']) index.change(notes(500, word));

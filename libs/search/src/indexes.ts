@@ -36,9 +36,9 @@ export class Indexes {
   }
 
   /** Returns the indexes of an earlier thread by their names. */
-  openSaved(): ReadonlyMap<string, IndexStatus> {
+  openSaved(names: readonly string[]): ReadonlyMap<string, IndexStatus> {
     return new Map(
-      this.store.openSaved().map((name) => [name, this.store.use(name, ({ status }) => status)]),
+      this.store.openSaved(names).map((name) => [name, this.store.use(name, ({ status }) => status)]),
     );
   }
 

@@ -11,6 +11,9 @@ import { configuredSpecs, isCurrent, isSame } from './query-settings';
 import { type IndexSpec, type IndexStatus, newState } from './search-index';
 import { SearchThread, type ThreadCall } from './search-thread';
 
+/** The name of an index is a UUID. Other entries of the folder are not the node's. */
+const INDEX_NAME = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
 export interface OpenIndexesOptions extends Omit<IndexStoreOptions, 'keptBytes'> {
   readonly engine: Pick<Engine, 'read' | 'readiness' | 'disk' | 'search'> & {
     readonly namespaces: Pick<NamespaceOperations, 'settings' | 'hasReplica'>;
@@ -219,19 +222,21 @@ export class OpenIndexes implements DerivedData {
     const { folder, onWarning } = this.options;
     try {
       for (const name of suspects) await rm(join(folder, name), { recursive: true, force: true });
-      if ((await this.savedNames()).length === 0) return;
-      for (const [name, status] of await this.thread.call('openSaved'))
+      const names = await this.savedNames();
+      if (names.length === 0) return;
+      for (const [name, status] of await this.thread.call('openSaved', names))
         this.add(this.vacate(status.spec), name, status, true);
     } catch (error) {
       onWarning('saved search indexes not opened; rebuilding them', error);
     }
   }
 
-  private savedNames(): Promise<string[]> {
-    return readdir(this.options.folder).catch((error: NodeJS.ErrnoException) => {
+  private async savedNames(): Promise<string[]> {
+    const names = await readdir(this.options.folder).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];
       throw error;
     });
+    return names.filter((name) => INDEX_NAME.test(name));
   }
 
   /** The next thread opens the saved indexes, except those that may have caused the failure. */
@@ -328,7 +333,7 @@ function isValuable({ status, place }: FollowedIndex): boolean {
   return status.isLarge && !isEmpty(status) && !place.isSpare;
 }
 
-/** Returns the saved indexes that a failed call was changing or opening; `.` is the folder of all. */
+/** Returns the saved indexes that a failed call was changing or opening. */
 function suspectsOf({ method, args }: ThreadCall): readonly string[] {
   switch (method) {
     case 'create':
@@ -338,9 +343,8 @@ function suspectsOf({ method, args }: ThreadCall): readonly string[] {
     case 'drop':
       return [args[0]];
     case 'sync':
-      return args[0];
     case 'openSaved':
-      return ['.'];
+      return args[0];
     // A search checks all that it reads, so its failure is no reason to delete the files of other readers.
     case 'search':
     case 'resume':

@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type CommitSeq, type SearchSettings, stringifyExactJson } from '#contracts';
@@ -66,7 +66,7 @@ export class IndexedObjects {
   /** Returns the names of the indexes that open again. */
   restart(): readonly string[] {
     this.indexes = this.start();
-    return [...this.indexes.openSaved().keys()].sort();
+    return [...this.indexes.openSaved(readdirSync(this.folder)).keys()].sort();
   }
 
   /** With `isNarrow`, compares all objects without an index. */

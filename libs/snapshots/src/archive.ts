@@ -7,7 +7,7 @@ import { POOL_COMPRESSION, type Compression } from './compression';
 import { SnapshotCorruption } from './errors';
 import { MANIFEST_NAME, readManifest, writeManifest } from './manifest';
 import { PartFile } from './part-file';
-import { isFolderName, partName, storedName, UNFINISHED } from './part-names';
+import { isArchiveName, isFolderName, partName, storedName, UNFINISHED } from './part-names';
 import { readPart } from './read-part';
 import { completed, type SnapshotDisk } from './snapshot-disk';
 
@@ -217,7 +217,7 @@ export class Archive implements SnapshotArchive {
     await completed((done) => disk.syncFolder(dir, done));
   }
 
-  /** Removes all files except those that the manifest names or that are being written. */
+  /** Removes the archive's files, except those that the manifest names or that are being written. */
   private removeUnnamed(): Promise<void> {
     return this.remove((name) => name !== MANIFEST_NAME && !this.writers.has(name) && !this.isNamed(name));
   }
@@ -229,7 +229,10 @@ export class Archive implements SnapshotArchive {
       await this.writers.get(name)?.close();
       this.writers.delete(name);
     }
-    const names = disk.list(dir).filter((name) => unwanted(name) && !this.isBeingWritten(name));
+    const names = disk
+      .list(dir)
+      .filter(isArchiveName)
+      .filter((name) => unwanted(name) && !this.isBeingWritten(name));
     for (const name of names) {
       if (isFolderName(name)) await this.checkpoints.remove(name);
       else await completed((done) => disk.remove(this.path(name), done));

@@ -3,7 +3,7 @@ export { DEFLATE_OPTIONS, type Compression } from './compression';
 export { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 export { MANIFEST_FORMAT_VERSION, MANIFEST_NAME, readManifest } from './manifest';
 export { PART_FORMAT_VERSION, type PartTrailer } from './part-format';
-export { partName, storedName } from './part-names';
+export { isArchiveName, partName, storedName } from './part-names';
 export { checkpointPieces, type StoredPart } from './checkpoint-pieces';
 export { partAsFile } from './part-as-file';
 export { hasIntactBlocks } from './part-checksums';

@@ -6,7 +6,7 @@ import { shardFor, type SnapshotPart, type SnapshotRecord } from '#replication';
 import { openArchive, withParts, type Archive } from './archive';
 import { nodeFolders, syncFolder } from './folder-disk';
 import { MANIFEST_NAME } from './manifest';
-import { storedName, UNFINISHED } from './part-names';
+import { isPartName, storedName, UNFINISHED } from './part-names';
 import type { SnapshotDisk } from './snapshot-disk';
 
 // The first shard of a node stores its data in the data folder itself, the others in `shards/<number>/`. Each has the
@@ -45,8 +45,8 @@ export async function setAsideUnlisted(
   for (const shard of shardsIn(dataDir)) {
     const from = snapshotsOf(dataDir, shard);
     const names = existsSync(from) ? readdirSync(from) : [];
-    if (names.includes(MANIFEST_NAME) || !names.some((name) => /\.group-[\d.]+(checkpoint-\d+)?$/.test(name)))
-      continue;
+    const hasParts = names.some((name) => isPartName(name) && !name.endsWith(UNFINISHED));
+    if (names.includes(MANIFEST_NAME) || !hasParts) continue;
     // Not in the folder of the shard, which is deleted if the node has fewer shards.
     const to = join(dataDir, `${prefix}-snapshots${shard === 0 ? '' : `-${shard}`}`);
     await rename(from, to);

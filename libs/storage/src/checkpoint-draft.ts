@@ -5,7 +5,7 @@ import { type CheckpointDraft, type CopyProgress, rowPieces, type StateStore } f
 import type { WriteSet } from '#state-machine';
 import { syncFolder } from './generation-pointer';
 import { PackedStateStore } from './packed-state-store';
-import { isDataFile, type StateMemory } from './rocks-options';
+import { isDataFile, isStateFile, type StateMemory } from './rocks-options';
 import { RocksStateStore, toStateError } from './rocks-state-store';
 import { releaseUnclosed } from './unclosed-databases';
 import { linkFiles } from './values/file-copies';
@@ -35,7 +35,7 @@ export class RocksCheckpointDraft extends ValueReader implements CheckpointDraft
     UsedSpans.read(checkpoint);
     await mkdir(folder, { recursive: true });
     try {
-      const names = await readdir(checkpoint);
+      const names = (await readdir(checkpoint)).filter(isStateFile);
       await linkFiles(checkpoint, folder, names.filter(isDataFile));
       for (const name of names)
         if (!isDataFile(name)) await copyFile(join(checkpoint, name), join(folder, name));

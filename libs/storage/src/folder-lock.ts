@@ -3,6 +3,7 @@ import { join, resolve } from 'node:path';
 import { StateCorruption } from '#replication';
 import { StateStoreFailure, RocksStateStore } from './rocks-state-store';
 import { emptyClone } from './read-only-clone';
+import { isStateFile } from './rocks-options';
 
 /** Another process has locked the folder. */
 export class FolderInUse extends Error {
@@ -49,7 +50,7 @@ export async function lockFolder(folder: string): Promise<FolderLock> {
       if (!(error instanceof StateCorruption)) throw error;
       // The database is missing or corrupt. Only the file LOCK matters, because another process may hold it.
       for (const name of await readdir(location))
-        if (name !== 'LOCK') await rm(join(location, name), { force: true });
+        if (isStateFile(name)) await rm(join(location, name), { force: true });
       return open(true);
     });
     return { release: () => held.close() };

@@ -2,10 +2,7 @@ import { rmSync } from 'node:fs';
 import { copyFile, mkdtemp, readdir, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { isDataFile } from './rocks-options';
-
-/** Marks an open database. A clone has a single user and needs no copy of it. */
-const LOCK_FILE = 'LOCK';
+import { isDataFile, isStateFile } from './rocks-options';
 
 /** A temporary folder that is opened instead of another one, so that nothing changes there. */
 export interface ReadOnlyClone {
@@ -37,7 +34,7 @@ export async function readOnlyClone(folder: string): Promise<ReadOnlyClone> {
     for (const name of await readdir(folder)) {
       const [from, to] = [join(folder, name), join(clone.location, name)];
       if (isDataFile(name)) await symlink(from, to);
-      else if (name !== LOCK_FILE) await copyFile(from, to);
+      else if (isStateFile(name)) await copyFile(from, to);
     }
   } catch (error) {
     await clone.remove();

@@ -172,3 +172,9 @@ test('a corrupt record of used values costs no value, and fails the next rewrite
   expect(await read(rewritten)).toEqual(ALL);
   await expect(rewrite('a.1')).rejects.toThrow(StateCorruption);
 });
+
+test('a checkpoint can be rewritten although another program has created a folder in it', async () => {
+  await take('a');
+  mkdirSync(join(pathOf('a'), '@eaDir'));
+  expect(await read(await rewrite('a', 7))).toEqual(without(7));
+});

@@ -24,6 +24,11 @@ export const ROCKS_DATA_FILE = /^\d+\.(sst|blob)$/;
 /** Whether this is a table, blob or value file. Opening a database changes none of them, so folders can share them. */
 export const isDataFile = (name: string): boolean => /\.(sst|blob)$/.test(name);
 
+const DESCRIBING_FILE = /^(CURRENT|IDENTITY|MANIFEST-\d+|OPTIONS-\d+|\d+\.log|USED-VALUES)$/;
+
+/** Whether a copy of a state needs this file. It needs no lock, no diagnostic log, and no file of another program. */
+export const isStateFile = (name: string): boolean => isDataFile(name) || DESCRIBING_FILE.test(name);
+
 /** Writes never conflict, because a store has one writer at a time. */
 export const NO_SNAPSHOT = { disableSnapshot: true };
 

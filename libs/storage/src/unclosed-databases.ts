@@ -5,7 +5,7 @@ import type { RocksDatabase } from '@harperfast/rocksdb-js';
 import { StateDiskFull } from '#replication';
 import { syncFolder } from './generation-pointer';
 import { readManifest } from './manifest-check';
-import { isDataFile } from './rocks-options';
+import { isDataFile, isStateFile } from './rocks-options';
 
 const unclosed = new Map<string, { readonly database: RocksDatabase; readonly error: Error }>();
 
@@ -36,7 +36,7 @@ export async function linkUnclosed(from: string, to: string): Promise<void> {
       const [source, target] = [join(from, name), join(to, name)];
       const copy = async (): Promise<void> => writeFile(target, await readFile(source), { flush: true });
       if (isDataFile(name)) await link(source, target).catch(copy);
-      else if (!/^(LOCK|LOG)/.test(name)) await copy();
+      else if (isStateFile(name)) await copy();
     }
     // RocksDB may have resumed its work in the background.
     if (!manifest.equals(readManifest(from))) throw new StateDiskFull(from);

@@ -1,6 +1,7 @@
 import type { GroupId, HardState, LogEntry } from '#contracts';
 import { LogModel, logStateText, randomLogCall, seededRandom, SimDisk } from '#testkit';
 import { LogCorruption, verifyLog } from './index';
+import { forgetTornTails } from './torn-tail';
 import { openOn } from '../testing/open-on';
 
 const SEGMENT_BYTES = 1024;
@@ -197,6 +198,9 @@ describe('corruption', () => {
     const [kept] = disk.list('wal/torn');
     expect(kept).toContain(names.at(-1));
     expect(disk.contents(`wal/torn/${kept}`).byteLength).toBeGreaterThan(0);
+    disk.create('wal/torn/notes').close();
+    await forgetTornTails(disk, 'wal');
+    expect(disk.list('wal/torn')).toEqual(['notes']);
     await log.close();
     expect(verifyLog('wal', disk).damage).toBeUndefined();
   });

@@ -16,7 +16,7 @@ export interface LogEnd {
 }
 
 /** The files are overwritten in place, one after the other. So a crash or corruption leaves one of them valid. */
-const END_NAMES = ['end-a', 'end-b'] as const;
+export const END_NAMES = ['end-a', 'end-b'] as const;
 const END_LINE = /^([0-9a-f]{8}) (.*)\n/;
 
 const checksumOf = (json: string): string => checksum(Buffer.from(json)).toString(16).padStart(8, '0');

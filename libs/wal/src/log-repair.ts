@@ -9,8 +9,10 @@ import {
 import { readApplied } from '#state-machine';
 import { completed, type Disk } from './disk';
 import type { Log } from './log';
+import { END_NAMES } from './log-end';
 import { openLog, type OpenLogOptions } from './open-log';
 import { type SalvagedGroup, salvageLog } from './salvage';
+import { segmentSequence } from './segment';
 
 /** Subfolders of the log. Each exists during one step, so that a start after a crash can continue it. */
 const MOVING = 'moving';
@@ -75,7 +77,7 @@ export class LogRepair {
     const isMoved = disk.list(dir).includes(SALVAGING);
     // After the move, these files are those of an incomplete new log.
     for (const name of disk.list(dir)) {
-      if (!/\.wal$|^end-/.test(name)) continue;
+      if (segmentSequence(name) === undefined && !END_NAMES.some((end) => end === name)) continue;
       if (isMoved) await completed((done) => disk.remove(`${dir}/${name}`, done));
       else await rename(`${dir}/${name}`, `${moving}/${name}`);
     }

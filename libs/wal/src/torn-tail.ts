@@ -60,10 +60,10 @@ export async function forgetTornTails(disk: Disk, dir: string): Promise<void> {
   await completed((done) => disk.syncFolder(folder, done));
 }
 
-/** Returns no names when the folder does not exist yet. */
+/** Returns the names that {@link saveTornBytes} has given; none when the folder does not exist yet. */
 function namesIn(disk: Disk, folder: string): readonly string[] {
   try {
-    return disk.list(folder);
+    return disk.list(folder).filter((name) => /^\d{16}\.wal-\d+(-\d+)?$/.test(name));
   } catch {
     return [];
   }

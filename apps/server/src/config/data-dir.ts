@@ -3,6 +3,13 @@ import { join, resolve } from 'node:path';
 import { reader } from './read-variable';
 import { StartError } from './start-error';
 
+const NODE_FILE = /^(node\.json|incarnation|rejoin\.json|restore\.json)(\.next)?$|^ballast$/;
+const NODE_FOLDER =
+  /^(wal|groups|snapshots|shards|lock|backup-work|restore\.building)$|^(quarantine|before-restore)-\d/;
+
+/** Whether a node or a restore creates an entry of this name in a data folder, or in the folder of a shard. */
+export const isNodeEntry = (name: string): boolean => NODE_FILE.test(name) || NODE_FOLDER.test(name);
+
 const holdsNode = (folder: string): boolean => existsSync(join(folder, 'node.json'));
 
 /**

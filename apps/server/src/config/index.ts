@@ -7,3 +7,4 @@ export { capabilityKeyFiles, readCapabilityKeys, readConfig } from './read-confi
 export type { CapabilityKey, LogLevel, ServerConfig, TlsFiles } from './server-config';
 export { StartError } from './start-error';
 export { programVersion } from './version';
+export { isNodeEntry } from './data-dir';

@@ -65,10 +65,22 @@ test('the next start returns the snapshots of a shard if a crash interrupted its
   const node = { member: memberId(2), name: 'node-1/1' as NodeName, region: 'local' };
   await archive.publish({ snapshotId: 'snap-1', createdMs: 0, clusterId: 'cluster', node, parts: [part] });
   // This shard doesn't start again, so the others already have its parts.
-  write('shards/removed/2/snapshots/part');
+  write('shards/removed/2/snapshots/snap-1.group-2');
 
   await twoShards().prepareFolders();
 
   expect(readdirSync(join(dataDir, 'shards'))).toEqual(['1']);
   expect(readdirSync(join(dataDir, 'shards/1/snapshots'))).toContain(partName('snap-1', groupId(2)));
+});
+
+test('the files of others outlast the folder of a removed shard', async () => {
+  const own = ['node.json', 'wal/owner', 'snapshots/MANIFEST', 'snapshots/snap-1.group-2'];
+  for (const name of [...own, 'notes', 'snapshots/monday.snapshot']) write(`shards/removed/2/${name}`);
+
+  await twoShards().prepareFolders();
+
+  const kept = readdirSync(dataDir).filter((name) => name.startsWith('from-shard-2-'));
+  const names = kept.flatMap((name) => readdirSync(join(dataDir, name), { recursive: true }));
+  expect(names.sort()).toEqual(['notes', 'snapshots', 'snapshots/monday.snapshot']);
+  expect(readdirSync(join(dataDir, 'shards'))).toEqual(['1']);
 });

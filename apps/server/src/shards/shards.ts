@@ -1,6 +1,6 @@
 import { fork, type ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
 import { SHARDS_FOLDER, nodeFolders, shardFolder, shardsIn, spreadSnapshots } from '#snapshots';
@@ -8,6 +8,7 @@ import { nodeDisk } from '#wal';
 import type { ServerConfig } from '../config';
 import type { Logger } from '../logging';
 import { endAtOnce } from '../process/end-at-once';
+import { moveForeignFiles } from './foreign-files';
 import { ProcessLink, unavailable, type Port } from './process-link';
 import type { ShardCalls } from './shard-calls';
 import { START_VARIABLE, shardStartIn, type ShardStart } from './shard-settings';
@@ -107,6 +108,8 @@ export class Shards {
     const { dataDir, shards } = this.config;
     if (this.own > 0) return;
     for (let shard = 1; shard < shards; shard++) await this.keepSnapshots(shard);
+    for (const name of existsSync(this.trash) ? await readdir(this.trash) : [])
+      await this.deleteTrashed(name);
     await rm(this.trash, { recursive: true, force: true });
     if (!this.areSeveral) return;
     await nodeFolders.makeFolder(dataDir, SHARDS_FOLDER);
@@ -232,10 +235,18 @@ export class Shards {
 
   /** Renames first, so that a crash leaves no part of a shard that could be started. */
   private async deleteFolder(shard: number): Promise<void> {
-    const deleted = join(this.trash, String(shard));
     await mkdir(this.trash, { recursive: true });
-    await rename(shardFolder(this.config.dataDir, shard), deleted);
+    await rename(shardFolder(this.config.dataDir, shard), join(this.trash, String(shard)));
     if (shard < this.config.shards) await this.keepSnapshots(shard);
+    await this.deleteTrashed(String(shard));
+  }
+
+  private async deleteTrashed(shard: string): Promise<void> {
+    if (!/^\d+$/.test(shard)) return;
+    const deleted = join(this.trash, shard);
+    const folder = await moveForeignFiles(deleted, join(this.config.dataDir, `from-shard-${shard}-`));
+    if (folder !== undefined)
+      this.logger.warn({ folder }, 'a removed shard had files that no node has written; they were moved');
     await rm(deleted, { recursive: true });
   }
 

@@ -1,6 +1,6 @@
 import { access, chmod, constants, mkdir, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { StartError } from '../config';
+import { isNodeEntry, StartError } from '../config';
 import type { Logger } from '../logging';
 
 /** Creates the data folder if it is missing, and removes the permissions of other users. */
@@ -42,13 +42,15 @@ const SET_GROUP_ID = 0o2000;
 
 /**
  * Removes the permissions of other users from the data folder. If the folder belongs to another user, like the root
- * of a Kubernetes volume, this applies to its subfolders instead. A folder with the setgid bit, as `fsGroup` sets it,
+ * of a Kubernetes volume, this applies to the node's subfolders instead. A folder with the setgid bit, as `fsGroup` sets it,
  * stays accessible to its group. Returns the folders that belong to other users and remain readable.
  */
 async function restrictAccess(dataDir: string): Promise<readonly string[]> {
   if (await denyOthers(dataDir)) return [];
   const entries = await readdir(dataDir, { withFileTypes: true });
-  const folders = entries.filter((entry) => entry.isDirectory()).map(({ name }) => join(dataDir, name));
+  const folders = entries
+    .filter((entry) => entry.isDirectory() && isNodeEntry(entry.name))
+    .map(({ name }) => join(dataDir, name));
   const closed = await Promise.all(folders.map(denyOthers));
   return folders.filter((_, at) => !closed[at]);
 }

@@ -9,6 +9,8 @@ export async function canLinkStates(dataDir: string): Promise<boolean> {
   const probe = join(dataDir, 'snapshots', 'link.tmp');
   try {
     await mkdir(join(dataDir, 'snapshots'), { recursive: true });
+    // A crash may have left it.
+    await rm(probe, { force: true });
     await link(join(dataDir, 'groups', 'owner'), probe);
     await rm(probe);
     return true;

@@ -91,8 +91,11 @@ export class IndexFolder<State> {
   }
 
   private keepOnly(segments: readonly Segment[]): void {
-    const kept = new Set([MANIFEST, ...segments.map(({ file }) => basename(file!.path))]);
-    for (const name of fs.readdirSync(this.path)) if (!kept.has(name)) fs.rmSync(join(this.path, name));
+    const kept = new Set(segments.map(({ file }) => basename(file!.path)));
+    const written = fs
+      .readdirSync(this.path)
+      .filter((name) => name.endsWith('.segment') || name === `${MANIFEST}.new`);
+    for (const name of written) if (!kept.has(name)) fs.rmSync(join(this.path, name));
   }
 }
 
