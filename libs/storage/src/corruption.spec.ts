@@ -73,8 +73,7 @@ it.each(Object.keys(DAMAGES))('a %s file leaves the rows of a flush, or is repor
       const damaged = DAMAGES[damage]!(bytes, Math.floor(bytes.length * share));
       if (damaged === undefined) rmSync(path);
       else writeFileSync(path, damaged);
-      const listed = () =>
-        readdirSync(folder, { recursive: true }).filter((name) => !name.includes('OPTIONS'));
+      const listed = () => readdirSync(folder, { recursive: true });
       const before = listed();
       const stores = new RocksStateStores({ folder });
       const outcome = await stores

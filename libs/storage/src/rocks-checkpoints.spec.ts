@@ -1,7 +1,8 @@
 /** Goal: checkpoints share their files, keep their rows whatever the state does, and lose exactly the erased bytes. */
-import { linkSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { linkSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { crc32 } from 'node:zlib';
 import { groupId } from '#contracts';
 import { StateCorruption, type StateStore } from '#replication';
 import {
@@ -177,4 +178,20 @@ test('a checkpoint can be rewritten although another program has created a folde
   await take('a');
   mkdirSync(join(pathOf('a'), '@eaDir'));
   expect(await read(await rewrite('a', 7))).toEqual(without(7));
+});
+
+test.each([
+  ['corrupt', (path: string) => writeFileSync(path, 'corrupt')],
+  ['missing', (path: string) => rmSync(path)],
+])('a checkpoint whose file of options is %s is read and copied, and stays as it is', async (_, change) => {
+  await take('a');
+  const paths = () => readdirSync(pathOf('a')).map((name) => join(pathOf('a'), name));
+  const contents = () => paths().map((path) => [path, crc32(readFileSync(path))]);
+  for (const path of paths()) if (path.includes('OPTIONS-')) change(path);
+  const before = contents();
+  expect(await read(pathOf('a'))).toEqual(ALL);
+  const draft = await checkpoints.edit(pathOf('a'), pathOf('draft'));
+  expect(numbersIn(draft.store)).toEqual(ALL);
+  await draft.close();
+  expect(contents()).toEqual(before);
 });

@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import os from 'node:os';
 import { join, resolve } from 'node:path';
@@ -10,8 +10,10 @@ import { isDiskFull } from '#volume';
 import { DeletionCompaction, type DiskSpace } from './deletion-compaction';
 import { storeLargeWrite } from './large-write-thread';
 import { manifestDamage } from './manifest-check';
+import { openDatabase } from './open-database';
+import type { ReadOnlyClone } from './read-only-clone';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
-import { copyOf, NO_SNAPSHOT, openOptions, ROCKS_DATA_FILE, type StateMemory } from './rocks-options';
+import { copyOf, NO_SNAPSHOT, ROCKS_DATA_FILE, type StateMemory } from './rocks-options';
 import { noteUnclosed, releaseUnclosed } from './unclosed-databases';
 import { WriteHung } from './write-thread';
 
@@ -58,23 +60,11 @@ type FastValue = Uint8Array & { readonly end?: number };
 interface OpenOptions {
   readonly memory: StateMemory;
   readonly create: boolean;
-  /** RocksDB then deletes no file, not even one that a corrupt manifest no longer names. */
+  /** No file then changes, and RocksDB deletes none, not even one that a corrupt manifest no longer names. */
   readonly readOnly?: boolean;
   readonly reportedLocation?: string;
   readonly disk?: DiskSpace | undefined;
   readonly onCorruption?: ((error: StateCorruption) => void) | undefined;
-}
-
-/** The binding refuses a database with a corrupt file of options, although it gets all options from the caller. */
-function openDatabase(folder: string, { memory, readOnly = false }: OpenOptions): RocksDatabase {
-  const open = (): RocksDatabase => RocksDatabase.open(folder, { readOnly, ...openOptions(memory) });
-  try {
-    return open();
-  } catch (error) {
-    if (!String(error).includes('Failed to load persisted column family options')) throw error;
-    for (const name of readdirSync(folder)) if (name.startsWith('OPTIONS-')) rmSync(join(folder, name));
-    return open();
-  }
 }
 
 /** Limits the cache that all states of this process share. */
@@ -104,6 +94,7 @@ export class RocksStateStore implements StateStore {
     private readonly folder: string,
     private readonly database: RocksDatabase,
     private readonly options: OpenOptions,
+    private readonly clone: ReadOnlyClone | undefined,
   ) {
     this.compaction = new DeletionCompaction(database, {
       disk: options.disk,
@@ -130,9 +121,9 @@ export class RocksStateStore implements StateStore {
     if (options.readOnly !== true) openFolders.add(folder);
     try {
       if (options.create) releaseUnclosed(folder);
-      const database = openDatabase(folder, options);
+      const { database, clone } = await openDatabase(folder, options.memory, options.readOnly === true);
       await lowerCompaction();
-      return new RocksStateStore(reported, folder, database, options);
+      return new RocksStateStore(reported, folder, database, options, clone);
     } catch (error) {
       openFolders.delete(folder);
       throw toStateError(reported, error);
@@ -316,6 +307,7 @@ export class RocksStateStore implements StateStore {
     } finally {
       openFolders.delete(this.folder);
     }
+    await this.clone?.remove();
   }
 
   get openReads(): number {
