@@ -4,6 +4,9 @@ import type { StateStore } from './ports';
 /** Receives the bytes that a copy has written so far. It may throw to abandon the copy. */
 export type CopyProgress = (writtenBytes: number) => void;
 
+/** Reserves the room for a copy of this size, or rejects. The caller releases it. */
+export type ReserveRoom = (bytes: number) => Promise<{ readonly wrote: CopyProgress; release(): void }>;
+
 /** The rows of a checkpoint. Reads throw `StateCorruption`, also if the folder was removed in the meantime. */
 export interface OpenCheckpoint {
   readonly state: StateReader;
@@ -53,9 +56,9 @@ export interface Checkpoints {
    * when it is copied by {@link CheckpointDraft.saveAs} or `NextGeneration.rowsFrom`, and its later checkpoints inherit that.
    *
    * `folders` lists all checkpoints, also unfinished ones. During the call, new ones may be created, but none may be
-   * renamed, removed, edited or detached.
+   * renamed, removed, edited or detached. A file with a link in any other folder is replaced by a copy, after `reserve`.
    */
-  wipe(folders: () => readonly string[]): Promise<void>;
+  wipe(folders: () => readonly string[], reserve?: ReserveRoom): Promise<void>;
   files(folder: string): readonly CheckpointFile[];
   remove(folder: string): Promise<void>;
 }

@@ -118,6 +118,7 @@ export type {
   Checkpoints,
   CopyProgress,
   OpenCheckpoint,
+  ReserveRoom,
 } from './checkpoints';
 export { rowPieces } from './row-pieces';
 export { isSnapshotRow } from './features/snapshots/edited-rows';

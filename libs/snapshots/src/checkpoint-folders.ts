@@ -6,6 +6,7 @@ import type {
   NewCheckpoint,
   OpenCheckpoint,
   PartDraft,
+  ReserveRoom,
   SnapshotPart,
   SnapshotRecord,
   StateStore,
@@ -87,14 +88,14 @@ export class CheckpointFolders implements CheckpointParts {
     return sizeOf(this.filesOf(storedName(snapshotId, part)).filter(({ isValueFile }) => !isValueFile));
   }
 
-  async wipe(): Promise<void> {
+  async wipe(reserve: ReserveRoom): Promise<void> {
     const { checkpoints, disk, dir, exclusively } = this.options;
     const folders = (): readonly string[] =>
       disk
         .list(dir)
         .filter(isFolderName)
         .map((name) => this.path(name));
-    if (checkpoints !== undefined) await exclusively(() => checkpoints.wipe(folders));
+    if (checkpoints !== undefined) await exclusively(() => checkpoints.wipe(folders, reserve));
   }
 
   /** Resolves with `undefined` if {@link remove} has ended the read. Rejects with `SnapshotCorruption`. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { groupId } from '#contracts';
-import { StateCorruption, type StateStore } from '#replication';
+import { type ReserveRoom, StateCorruption, type StateStore } from '#replication';
 import {
   bytesIn,
   filesIn,
@@ -32,7 +32,8 @@ const inNode = (...parts: string[]) => join(root, 'node', ...parts);
 const pathOf = (name: string) => inNode('snapshots', name);
 const take = (name: string) => store.checkpoint!(pathOf(name));
 const remove = (...some: number[]) => store.write({ puts: [], deletes: some.map(keyOf) });
-const wipe = () => checkpoints.wipe(() => readdirSync(inNode('snapshots')).map(pathOf));
+const wipe = (reserve?: ReserveRoom) =>
+  checkpoints.wipe(() => readdirSync(inNode('snapshots')).map(pathOf), reserve);
 
 beforeEach(async () => {
   root = mkdtempSync(join(tmpdir(), 'checkpoints-'));
@@ -120,14 +121,19 @@ test('an erasure removes its values from all folders, which still share the othe
   expect(foundIn(root, [4, 5])).toEqual([4]);
 });
 
-test("a wipe doesn't change a file that has a link elsewhere", async () => {
+test('a wipe reserves room for a copy of a file that has a link elsewhere, and leaves the file as it is', async () => {
   await take('a');
   mkdirSync(join(root, 'kept'));
   for (const name of readdirSync(pathOf('a'))) linkSync(join(pathOf('a'), name), join(root, 'kept', name));
   remove(7);
   await rewriteState();
   const rewritten = await rewrite('a', 7);
-  await wipe();
+  await expect(wipe(() => Promise.reject(new Error('no room')))).rejects.toThrow('no room');
+  expect(foundIn(inNode(), [6, 7])).toEqual([6, 7]);
+  const room = { wrote: jest.fn(), release: jest.fn() };
+  const reserve = jest.fn<ReturnType<ReserveRoom>, [number]>().mockResolvedValue(room);
+  await wipe(reserve);
+  expect([reserve.mock.calls, room.release.mock.calls]).toEqual([[room.wrote.mock.lastCall], [[]]]);
   expect(foundIn(inNode(), [6, 7])).toEqual([6]);
   expect(await read(join(root, 'kept'))).toEqual(ALL);
   expect([await read(rewritten), numbersIn(store)]).toEqual([without(7), without(7)]);

@@ -7,6 +7,7 @@ import type {
   Checkpoints,
   CopyProgress,
   OpenCheckpoint,
+  ReserveRoom,
 } from '#replication';
 import { RocksCheckpointDraft } from './checkpoint-draft';
 import { syncFolder } from './generation-pointer';
@@ -24,8 +25,6 @@ export interface RocksCheckpointsOptions {
   /** The `folder` of the node's `RocksStateStores`. A wipe needs it. */
   readonly statesFolder?: string;
   readonly memory?: StateMemory;
-  /** Returns the free space that a wipe must leave if it has to copy a file. */
-  readonly keptBytes?: () => number;
 }
 
 /** A file of a checkpoint that its state has too. */
@@ -39,11 +38,10 @@ interface AttachedFile {
 /** A checkpoint is a folder like that of a state: a RocksDB database with value files. */
 export class RocksCheckpoints implements Checkpoints {
   private readonly memory: StateMemory;
-  private readonly wiper: ValueWiper;
+  private readonly wiper = new ValueWiper();
 
   constructor(private readonly options: RocksCheckpointsOptions = {}) {
     this.memory = options.memory ?? DEFAULT_STATE_MEMORY;
-    this.wiper = new ValueWiper(options.keptBytes ?? (() => 0));
   }
 
   async open(folder: string): Promise<OpenCheckpoint> {
@@ -81,10 +79,10 @@ export class RocksCheckpoints implements Checkpoints {
     return attachedFiles(folder, earlier).reduce((sum, { bytes, copy }) => sum + (copy ? 0 : bytes), 0);
   }
 
-  wipe(folders: () => readonly string[]): Promise<void> {
+  wipe(folders: () => readonly string[], reserve?: ReserveRoom): Promise<void> {
     const { statesFolder } = this.options;
     if (statesFolder === undefined) throw new Error('a wipe needs the folder of the states');
-    return this.wiper.wipe(() => [...folders(), ...numberedIn(statesFolder).flatMap(numberedIn)]);
+    return this.wiper.wipe(() => [...folders(), ...numberedIn(statesFolder).flatMap(numberedIn)], reserve);
   }
 
   files(folder: string): readonly CheckpointFile[] {

@@ -187,7 +187,7 @@ export class Storage {
     if (!canLink)
       logger.info('the folder snapshots cannot have hard links to the states; each snapshot writes all rows');
     const snapshots = await openArchive({
-      checkpoints: new RocksCheckpoints({ statesFolder, memory, keptBytes: () => this.keptBytes() }),
+      checkpoints: new RocksCheckpoints({ statesFolder, memory }),
       // A checkpoint would copy all files while its group applies nothing.
       leastStateBytes: canLink ? undefined : Infinity,
       dir: join(config.dataDir, 'snapshots'),

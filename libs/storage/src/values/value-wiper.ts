@@ -3,8 +3,7 @@ import { type BigIntStats, readdirSync, renameSync, statSync, writeSync } from '
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { StateDiskFull } from '#replication';
-import { spaceOf } from '#volume';
+import type { ReserveRoom } from '#replication';
 import { syncFolder } from '../generation-pointer';
 import { copyUsed, PIECE_BYTES, replaceByLink, REPLACEMENT } from './file-copies';
 import { gapsIn, joined, type Span, UsedSpans } from './used-spans';
@@ -38,13 +37,10 @@ export function namesIn(folder: string): readonly string[] {
  * snapshot, may need the bytes. The known folders then get a copy without them.
  */
 export class ValueWiper {
-  /** The fingerprints of the files that the last wipe has left clean. They are not read again. */
+  /** The fingerprints of the files that wipes have left clean. They are not read again. */
   private clean = new Set<string>();
 
-  /** `keptBytes` returns the free space that a copy must leave. */
-  constructor(private readonly keptBytes: () => number) {}
-
-  async wipe(folders: Folders): Promise<void> {
+  async wipe(folders: Folders, reserve?: ReserveRoom): Promise<void> {
     const records = new Map<string, UsedSpans>();
     const recordOf = (folder: string): UsedSpans => {
       const record = records.get(folder) ?? UsedSpans.readOrAll(folder);
@@ -60,7 +56,9 @@ export class ValueWiper {
         const used = joined(file.folders.flatMap((folder) => recordOf(folder).of(name)));
         if (gapsIn([0, Number(file.stats.size)], used).length === 0) continue;
         const fingerprint = hash('sha1', [name, fileId(file.stats), file.stats.mtimeNs, used.join()].join());
-        if (!this.clean.has(fingerprint)) await this.wipeFile(file, used, folders);
+        if (!this.clean.has(fingerprint)) await this.wipeFile(file, used, folders, reserve);
+        // A wipe that waits for room is repeated often.
+        this.clean.add(fingerprint);
         clean.add(fingerprint);
       }
       await nextTurn();
@@ -68,12 +66,17 @@ export class ValueWiper {
     this.clean = clean;
   }
 
-  private async wipeFile(file: LinkedFile, used: readonly Span[], folders: Folders): Promise<void> {
+  private async wipeFile(
+    file: LinkedFile,
+    used: readonly Span[],
+    folders: Folders,
+    reserve?: ReserveRoom,
+  ): Promise<void> {
     const hasUnknownLinks = file.stats.nlink > file.folders.length;
     const handle = await open(join(file.folders[0], file.name), 'r+');
     try {
       for await (const gaps of filledGaps(handle, used)) {
-        if (hasUnknownLinks) return await this.replace(file, used, folders);
+        if (hasUnknownLinks) return await this.replace(file, used, folders, reserve);
         // These pages were just read, so the writes don't wait for the disk.
         for (const gap of gaps) writeZeros(handle, gap);
       }
@@ -83,14 +86,19 @@ export class ValueWiper {
     }
   }
 
-  private async replace(file: LinkedFile, used: readonly Span[], folders: Folders): Promise<void> {
+  private async replace(
+    file: LinkedFile,
+    used: readonly Span[],
+    folders: Folders,
+    reserve?: ReserveRoom,
+  ): Promise<void> {
     const { name, stats } = file;
     const [first] = file.folders;
-    const { freeBytes } = await spaceOf(first);
-    if (freeBytes - Number(stats.size) < this.keptBytes()) throw new StateDiskFull(first);
+    const room = await reserve?.(Number(stats.size));
+    let writtenBytes = 0;
     const copy = join(first, REPLACEMENT);
     try {
-      await copyUsed(join(first, name), copy, used);
+      await copyUsed(join(first, name), copy, used, (bytes) => room?.wrote((writtenBytes += bytes)));
       // During the copy, a new checkpoint may have linked the file, or a state may have removed it.
       const current = filesNamed(name, folders).find((other) => fileId(other.stats) === fileId(stats));
       const owners: readonly string[] = current?.folders ?? [];
@@ -98,7 +106,7 @@ export class ValueWiper {
       if (owners.includes(first)) renameSync(copy, join(first, name));
       for (const folder of owners) await syncFolder(folder);
     } finally {
-      await rm(copy, { force: true });
+      await rm(copy, { force: true }).finally(() => room?.release());
     }
   }
 }

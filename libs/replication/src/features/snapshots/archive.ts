@@ -1,6 +1,6 @@
 import type { CommitSeq, GroupId, LogIndex, MemberId, NodeName, Term } from '#contracts';
 import type { Digest, StatePiece } from '#state-machine';
-import type { CheckpointDraft, CopyProgress, OpenCheckpoint } from '../../checkpoints';
+import type { CheckpointDraft, CopyProgress, OpenCheckpoint, ReserveRoom } from '../../checkpoints';
 import type { StateStore } from '../../ports';
 
 /** One group's state in a named snapshot. */
@@ -92,7 +92,7 @@ export interface CheckpointParts {
   /** Returns the size of the files that {@link PartDraft.save} can't share. */
   tableBytes(snapshotId: string, part: SnapshotPart): number;
   /** Overwrites the large values that all states and checkpoints have dropped. No draft may exist. */
-  wipe(): Promise<void>;
+  wipe(reserve: ReserveRoom): Promise<void>;
 }
 
 /** `gone`: the part was deleted or replaced during the read. */

@@ -1,6 +1,6 @@
 import { META_GROUP, type GivenUp, type GroupId, StateError } from '#contracts';
 import type { DiskAccount, Reservation } from '../../disk/disk-account';
-import { missingBytesOf } from '../../disk/no-room';
+import { isNoRoom, missingBytesOf } from '../../disk/no-room';
 import type { DamagedGroups } from '../../group/damaged-groups';
 import type { Driver } from '../../group/driver';
 import { StateCorruption } from '../../group/state-corruption';
@@ -52,6 +52,8 @@ export class SnapshotRewriter {
   private isStopped = false;
   /** The part whose rewrite has not completed, and the room that it needs. */
   private unmet: Need | undefined;
+  /** Set while a wipe lacks the room for a copy. */
+  private isWipeWaiting = false;
   /** The losses that the next completed removal reports. */
   private readonly givenUp: GivenUp[] = [];
   /** Counts the events after which value files may have bytes that no folder uses. The start of the process is one. */
@@ -127,7 +129,7 @@ export class SnapshotRewriter {
     const { drops } = this;
     // Also waits for the deletion of snapshots that have left the manifest in the meantime.
     await archive.retain(() => true);
-    await archive.checkpoints.wipe();
+    await this.wipe();
     this.wipedDrops = drops;
     return this.givenUp.splice(0);
   }
@@ -137,6 +139,22 @@ export class SnapshotRewriter {
     const { unmet } = this;
     if (unmet && this.options.archive.current(unmet.snapshotId, unmet.part))
       (await this.reserve(unmet)).release();
+    // Only the wipe can tell whether it still needs the room: the operator may have deleted the other links.
+    if (this.isWipeWaiting) await this.wipe();
+  }
+
+  /** Old snapshots are deleted between two attempts, because the archive removes nothing during a wipe. */
+  private async wipe(): Promise<void> {
+    const { archive, disk } = this.options;
+    this.isWipeWaiting = false;
+    try {
+      await this.withRoom(() =>
+        archive.checkpoints.wipe((bytes) => disk.reserve({ work: 'erasure', bytes })),
+      );
+    } catch (error) {
+      this.isWipeWaiting = isNoRoom(error);
+      throw error;
+    }
   }
 
   private reserve({ part, bytes }: Need): Promise<Reservation> {
