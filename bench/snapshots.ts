@@ -11,7 +11,9 @@ export async function takeSnapshot(
   server: Program,
 ): Promise<{ readonly snapshotId: string; readonly seconds: number; readonly bytes: number }> {
   const startMs = performance.now();
-  const response = await fetch(`http://127.0.0.1:${server.port}/admin/snapshot`, { method: 'POST' });
+  const response = await fetch(`http://127.0.0.1:${server.port}/admin/snapshot?digests=false`, {
+    method: 'POST',
+  });
   if (!response.ok)
     throw new Error(`POST /admin/snapshot returned ${response.status}: ${await response.text()}`);
   const taken = (await response.json()) as {

@@ -84,7 +84,10 @@ export class Month {
   private async takeDailySnapshot(): Promise<void> {
     const { cluster, print } = this.options;
     const headers = { 'snapshot-kind': 'scheduled' };
-    const response = await fetch(`${urlsOf(cluster)[0]}/admin/snapshot`, { method: 'POST', headers });
+    const response = await fetch(`${urlsOf(cluster)[0]}/admin/snapshot?digests=false`, {
+      method: 'POST',
+      headers,
+    });
     const text = await response.text();
     if (!response.ok) print(`the daily snapshot failed: ${text}`);
   }

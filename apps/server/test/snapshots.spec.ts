@@ -1,4 +1,6 @@
+import { randomBytes } from 'node:crypto';
 import { connect } from 'node:net';
+import { RocksCheckpoints } from '#storage';
 import { until } from '../../../tools/launcher/until';
 import { LONG_RESPONSE } from '../src/api/snapshots/long-response';
 import { type TestServer, KEY, claims, mint, startTestServer } from './test-server';
@@ -42,6 +44,19 @@ it('creates a snapshot, lists it, and trims the log to it', async () => {
     '0000000000000001.wal',
     { freed_bytes: segments.length * SEGMENT_BYTES },
   ]);
+});
+
+it('returns the digests of checkpoints, unless the caller declines the wait', async () => {
+  const large = await startTestServer();
+  const json = () => ({ body: randomBytes(600_000).toString('base64') });
+  for (let count = 0; count < 10; count++)
+    await large.send('PUT', `/v1/a/objects/${count}`, { json: json() });
+  const digestOf = async (query: string): Promise<string | undefined> =>
+    (await large.send('POST', `/admin/snapshot${query}`)).json<{ groups: { digest: string }[] }>().groups[1]
+      ?.digest;
+  expect(await digestOf('')).toMatch(/^[\da-f]{64}$/);
+  const opening = jest.spyOn(RocksCheckpoints.prototype, 'open').mockRejectedValue(new Error('not now'));
+  expect(await digestOf('?digests=false').finally(() => opening.mockRestore())).toBe('');
 });
 
 describe('a snapshot that takes longer than a request may be silent', () => {

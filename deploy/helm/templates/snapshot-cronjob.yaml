@@ -35,7 +35,7 @@ spec:
                 - -ec
                 - |
                   export AGENTSTATE_TOKEN="$(node /app/bin/agentstate token mint --ns admin://global --ops ADMIN --ttl 30m)"
-                  exec node -e 'fetch(process.env.AGENTSTATE_ENDPOINT + "/admin/snapshot", { method: "POST", headers: { "snapshot-kind": "scheduled", authorization: "Bearer " + process.env.AGENTSTATE_TOKEN } })
+                  exec node -e 'fetch(process.env.AGENTSTATE_ENDPOINT + "/admin/snapshot?digests=false", { method: "POST", headers: { "snapshot-kind": "scheduled", authorization: "Bearer " + process.env.AGENTSTATE_TOKEN } })
                     .then(async (response) => { console.log(await response.text()); process.exit(response.ok ? 0 : 1); })'
               env:
                 - name: AGENTSTATE_ENDPOINT

@@ -131,7 +131,7 @@ export class RestoreModel {
     const { snapshot_id: id } = await request<{ snapshot_id: string }>(
       this.first.url,
       'POST',
-      'admin/snapshot',
+      'admin/snapshot?digests=false',
     );
     this.note(`snapshot ${id}`);
     for (const { name, url } of this.cluster.nodes) {

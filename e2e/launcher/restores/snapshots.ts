@@ -19,7 +19,9 @@ export async function admin<Result>(url: string, method: string, request: string
   return (await response.json()) as Result;
 }
 
-export const takeSnapshot = (url: string): Promise<TakenSnapshot> => admin(url, 'POST', 'snapshot');
+/** Doesn't wait for the digests, so that tests also reach snapshots that are being verified. */
+export const takeSnapshot = (url: string): Promise<TakenSnapshot> =>
+  admin(url, 'POST', 'snapshot?digests=false');
 
 export async function listSnapshots(url: string): Promise<readonly TakenSnapshot[]> {
   return (await admin<{ snapshots: readonly TakenSnapshot[] }>(url, 'GET', 'snapshots')).snapshots;

@@ -98,7 +98,7 @@ async function createSnapshot(client: AdminClient): Promise<string> {
   };
   try {
     const overrides = { timeoutMs: CREATE_TIMEOUT_MS, fetch: observed };
-    const response = await client.send('POST', '/admin/snapshot', undefined, overrides);
+    const response = await client.send('POST', '/admin/snapshot?digests=false', undefined, overrides);
     return (response as { readonly snapshot_id: string }).snapshot_id;
   } catch (error) {
     if (begun === undefined || !((error as Error).cause instanceof ConnectionError)) throw error;

@@ -96,8 +96,8 @@ export class WholeNode {
   }
 
   /** Resolves once every shard has stored its parts. */
-  async takeSnapshot(kind: SnapshotPrefix): Promise<SnapshotRecord> {
-    const record = await this.engine.snapshots.take(kind);
+  async takeSnapshot(kind: SnapshotPrefix, needsDigests: boolean): Promise<SnapshotRecord> {
+    const record = await this.engine.snapshots.take(kind, needsDigests);
     await this.shards.each(async (shard) => {
       let deadlineMs = performance.now() + SNAPSHOT_TIMEOUT_MS;
       while (shard !== this.shards.own && !(await this.hasSnapshot(shard, record.snapshotId))) {

@@ -4,9 +4,18 @@ import type { FastifyReply } from 'fastify';
 import { dataNamespaceError } from '../../http/identifiers';
 import type { HttpRequest } from '../../pipeline';
 import { Route } from '../openapi';
-import { OptionalField, TEXT } from '../requests/fields';
+import { oneOf, OptionalField, TEXT } from '../requests/fields';
 import { SnapshotsService } from './snapshots.service';
 import { ManifestView, SnapshotListView, SnapshotView, TrimmedView } from './snapshots.view';
+
+class TakeParameters {
+  @OptionalField(oneOf(['true', 'false']), {
+    description:
+      'false: respond before the nodes have read their checkpoints; the digests of these are then empty',
+    example: 'true',
+  })
+  digests?: 'true' | 'false';
+}
 
 class TrimParameters {
   @OptionalField(TEXT, {
@@ -29,7 +38,8 @@ export class SnapshotsController {
   @Route('POST /admin/snapshot', {
     capability: 'ADMIN',
     summary: 'Create a named snapshot on every node; returns once it is on the disk of this node',
-    // A query parameter would make the route refuse unknown ones, which earlier releases accept.
+    query: TakeParameters,
+    addedParameters: ['digests'],
     headers: [
       {
         name: 'Snapshot-Kind',
@@ -40,8 +50,12 @@ export class SnapshotsController {
     response: SnapshotView,
     errors: ['overloaded', 'not_ready', 'storage_full'],
   })
-  take({ headers }: HttpRequest, reply: FastifyReply): Promise<SnapshotView | undefined> {
-    return this.snapshots.take(headers['snapshot-kind'] === 'scheduled' ? 'auto' : 'snap', reply);
+  take(
+    { headers, query }: HttpRequest<unknown, TakeParameters>,
+    reply: FastifyReply,
+  ): Promise<SnapshotView | undefined> {
+    const kind = headers['snapshot-kind'] === 'scheduled' ? 'auto' : 'snap';
+    return this.snapshots.take(kind, query.digests !== 'false', reply);
   }
 
   @Route('GET /admin/snapshots', {

@@ -34,8 +34,8 @@ export class SnapshotsService {
     private readonly authorizer: Authorizer,
   ) {}
 
-  take(kind: SnapshotPrefix, reply: FastifyReply): Promise<SnapshotView | undefined> {
-    const taken = this.node.takeSnapshot(kind).then((record) => {
+  take(kind: SnapshotPrefix, needsDigests: boolean, reply: FastifyReply): Promise<SnapshotView | undefined> {
+    const taken = this.node.takeSnapshot(kind, needsDigests).then((record) => {
       if (!isComplete(record)) throw incompleteSnapshot(record);
       return snapshotResponse(record);
     });

@@ -17,7 +17,7 @@ export class SnapshotGroupView {
   @ApiProperty({
     example: '2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae',
     description:
-      'Digest over all key-value rows; identical on every replica. Empty until the node has read a checkpoint in the background',
+      'Digest over all key-value rows; identical on every replica. Empty until the node has read a checkpoint, for which POST /admin/snapshot waits unless digests=false',
   })
   digest!: string;
 }

@@ -1,4 +1,4 @@
-import type { GroupId } from '#contracts';
+import { type GroupId, StateError } from '#contracts';
 import type { Digest } from '#state-machine';
 import type { Clock } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
@@ -16,6 +16,7 @@ export interface CheckpointVerifierOptions {
   readonly onVerified: (record: SnapshotRecord, part: SnapshotPart) => void;
 }
 
+const CHECK_MS = 50;
 const RETRY_MS = 30_000;
 /** The pause after a piece for which no log, backup or operator waits, as a multiple of the piece's duration. */
 const UNHURRIED_PAUSE = 9;
@@ -34,6 +35,9 @@ export class CheckpointVerifier {
   private run: Promise<void> | undefined;
   private notBeforeMs = 0;
   private isStopped = false;
+  /** The number of requests that wait for a digest. */
+  private waiting = 0;
+  private progressMs = 0;
 
   constructor(private readonly options: CheckpointVerifierOptions) {}
 
@@ -56,6 +60,24 @@ export class CheckpointVerifier {
       });
   }
 
+  /**
+   * Resolves once the checkpoints of a snapshot have been read or deleted. Rejects after `timeoutMs` without progress.
+   */
+  async verified(snapshotId: string, timeoutMs: number): Promise<void> {
+    const { archive, clock } = this.options;
+    const sinceMs = clock.monotonicMs();
+    for (;;) {
+      const { parts = [] } = archive.records().find((record) => record.snapshotId === snapshotId) ?? {};
+      if (!parts.some(awaitsDigest)) return;
+      if (this.isStopped || clock.monotonicMs() >= Math.max(sinceMs, this.progressMs) + timeoutMs)
+        throw new StateError('timeout', `The snapshot ${snapshotId} was stored, but has no digests yet.`);
+      this.tick();
+      this.waiting++;
+      await new Promise<void>((resolve) => clock.after(CHECK_MS, resolve));
+      this.waiting--;
+    }
+  }
+
   async stop(): Promise<void> {
     this.isStopped = true;
     await this.run;
@@ -75,7 +97,8 @@ export class CheckpointVerifier {
       let startMs = Infinity;
       await archive.read(snapshotId, part, digest, async () => {
         const endMs = clock.monotonicMs();
-        if (isAwaited) await pauseAfterPiece(clock, startMs, endMs);
+        this.progressMs = endMs;
+        if (isAwaited || this.waiting > 0) await pauseAfterPiece(clock, startMs, endMs);
         else await this.rest(endMs - startMs);
         if (this.isStopped) throw new Error('the node is stopping');
         startMs = clock.monotonicMs();

@@ -164,6 +164,7 @@ export class NodeSnapshots {
       clusterId,
       snapshots: this.named,
       peerParts: this.peerParts,
+      verifier: this.verifier,
       room: this.room,
       notices: this.notices,
     });

@@ -79,9 +79,14 @@ export class PeerParts {
 
   /**
    * Returns a group's part once a node that holds the group has it, or `undefined` if all that respond have given it up.
-   * Rejects if none writes it for `timeoutMs`.
+   * Rejects if none writes or reads it for `timeoutMs`.
    */
-  async fetch(snapshotId: string, group: GroupId, timeoutMs: number): Promise<SnapshotPart | undefined> {
+  async fetch(
+    snapshotId: string,
+    group: GroupId,
+    timeoutMs: number,
+    needsDigest = false,
+  ): Promise<SnapshotPart | undefined> {
     const { clock, holders } = this.options;
     let deadlineMs = clock.monotonicMs() + timeoutMs;
     while (clock.monotonicMs() < deadlineMs) {
@@ -89,7 +94,8 @@ export class PeerParts {
       for (const peer of holders(group)) {
         const response = await this.ask(peer, snapshotId, group);
         if (response === undefined) continue;
-        if (response.part && !response.part.isOutvoted) return response.part;
+        const { part } = response;
+        if (part && !part.isOutvoted && !(needsDigest && awaitsDigest(part))) return part;
         if (response.isComing) deadlineMs = clock.monotonicMs() + timeoutMs;
         responses.push(response);
       }

@@ -43,9 +43,10 @@ export interface SnapshotOperations {
    * Takes a snapshot of every group as it is now. Resolves once this node has stored its parts; the result also
    * contains the parts of groups that are only on other nodes. It is incomplete (`gapsOf`) if a group has no quorum, or
    * its replica here is stalled or corrupt. Rejects with `no_leader` (no group has one), `overloaded`, `storage_full`,
-   * `not_ready` (it failed) or `timeout` (it has stalled, and may still complete).
+   * `not_ready` (it failed) or `timeout` (it has stalled, and may still complete). With `needsDigests`, it also waits
+   * until the checkpoints of a complete snapshot have been read.
    */
-  take(kind?: SnapshotKind): Promise<SnapshotRecord>;
+  take(kind?: SnapshotKind, needsDigests?: boolean): Promise<SnapshotRecord>;
   /** Whether this node has begun the snapshot, and has neither completed nor abandoned it. */
   isTaking(snapshotId: string): boolean;
   /**

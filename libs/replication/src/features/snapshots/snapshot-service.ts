@@ -19,9 +19,10 @@ import { newestLogTimeMs } from '../../group/log-time';
 import type { Clock, LogSegment, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { BackupPort } from './backup-port';
+import type { CheckpointVerifier } from './checkpoint-verifier';
 import type { NamedSnapshots } from './named-snapshots';
 import type { PeerParts } from './peer-parts';
-import { isUnproven } from './snapshot-gaps';
+import { isComplete, isUnproven } from './snapshot-gaps';
 import type { SnapshotNotices } from './snapshot-notices';
 import type {
   DumpStream,
@@ -45,6 +46,7 @@ export interface SnapshotServiceOptions {
   readonly archive: SnapshotArchive;
   readonly snapshots: NamedSnapshots;
   readonly peerParts: PeerParts;
+  readonly verifier: Pick<CheckpointVerifier, 'verified'>;
   /** Returns the groups that a snapshot contains. */
   readonly groups: () => Iterable<GroupId>;
   readonly room: Pick<SnapshotRoom, 'prepare'>;
@@ -67,7 +69,7 @@ const READ_TIMEOUT_MS = 10_000;
 export class SnapshotService implements SnapshotOperations {
   constructor(private readonly options: SnapshotServiceOptions) {}
 
-  async take(kind: SnapshotKind = 'snap'): Promise<SnapshotRecord> {
+  async take(kind: SnapshotKind = 'snap', needsDigests = false): Promise<SnapshotRecord> {
     const { driver, snapshots, peerParts, room, notices, newSnapshotId } = this.options;
     const snapshotId = snapshotIdOf(kind, newSnapshotId);
     await room.prepare(snapshotId);
@@ -85,13 +87,19 @@ export class SnapshotService implements SnapshotOperations {
     notices.announce(command, unnamed);
     if (groups.every((group) => driver.get(group) === undefined))
       throw new StateError('not_ready', 'This node holds no group yet.');
-    const own = await published;
+    const stored = await published;
+    const own = needsDigests && isComplete(stored) ? await this.withDigests(snapshotId) : stored;
     const parts = [...own.parts];
     const missing = [...(own.missing ?? [])];
     const isAway = (group: GroupId): boolean =>
       !missing.includes(group) && !own.parts.some((part) => part.group === group);
     const fetchPart = async (group: GroupId): Promise<void> => {
-      const part = await peerParts.fetch(snapshotId, group, TAKING_TIMEOUT_MS);
+      const part = await peerParts.fetch(
+        snapshotId,
+        group,
+        TAKING_TIMEOUT_MS,
+        needsDigests && isComplete(own),
+      );
       if (part === undefined) missing.push(group);
       else parts.push(part);
     };
@@ -208,6 +216,14 @@ export class SnapshotService implements SnapshotOperations {
   ): Promise<readonly LogEntry[]> {
     const [low, high] = [after + 1, through + 1] as [LogIndex, LogIndex];
     return new Promise((resolve) => resolve(this.options.log.entries(group, low, high, maxBytes)));
+  }
+
+  private async withDigests(snapshotId: string): Promise<SnapshotRecord> {
+    const { verifier, snapshots } = this.options;
+    await verifier.verified(snapshotId, TAKING_TIMEOUT_MS);
+    const record = snapshots.record(snapshotId);
+    if (record !== undefined) return record;
+    throw new StateError('not_ready', `The snapshot ${snapshotId} was deleted before it had its digests.`);
   }
 
   /** Resolves with the snapshot once the log may be trimmed for it, or once it has turned out to be corrupt. */
