@@ -1,6 +1,7 @@
 import { deflateRawSync } from 'node:zlib';
 import { memberId, type NodeName } from '#contracts';
 import {
+  type BackupPort,
   COMMAND_LEVEL,
   NO_PEERS,
   Node,
@@ -64,6 +65,10 @@ export class LoneNode {
   snapshotPolicy: SnapshotPolicy;
   /** Whether states of any size become checkpoints. Applies from the next start on. */
   hasCheckpoints = false;
+  /** Applies from the next start on. */
+  backups: BackupPort | undefined;
+  /** The alarms that the node has logged about its restore points. */
+  readonly alarms: string[] = [];
   private life = new Life('first', 1);
   private clock = new SimClock();
   private lives = 0;
@@ -153,6 +158,7 @@ export class LoneNode {
       },
       log,
       snapshots: archive,
+      backups: this.backups,
       newSnapshotId: (prefix) => `${prefix}-${++this.named}`,
       stores: this.stores,
       scratch: new MemoryStateStores(),
@@ -168,6 +174,7 @@ export class LoneNode {
       observer: {
         leaderChanged: () => undefined,
         logHeld: (isHeld) => life.alive && this.heldLog.push(isHeld),
+        restorePointsChanged: (_, { alarm }: { alarm?: string }) => alarm && this.alarms.push(alarm),
         warning: (what, error) => life.alive && this.warnings.push(`${what}: ${error.message}`),
       },
       onFatal,

@@ -1,5 +1,6 @@
 import type { LogIndex, StateError } from '#contracts';
-import { DEFAULT_GROUP, Node, NO_SETTINGS, type SnapshotRecord } from '#replication';
+import { type BackupPort, DEFAULT_GROUP, Node, NO_SETTINGS, type SnapshotRecord } from '#replication';
+import { SimCheckpoints } from '../sim-checkpoints';
 import { diskError } from '../sim-disk';
 import { LoneNode, SNAPSHOT_FOLDER, type NodeRun } from './lone-node';
 import { LIMITS_OF_A_RUN } from './node-settings';
@@ -336,4 +337,88 @@ test('a replica counts as deleted only once its derived files are deleted', asyn
   expect(node.admin.status().forgetting).toBe(true);
   isReadable = true;
   await until(host, 'the removal', () => !node.admin.status().forgetting);
+});
+
+/** A backup that has all entries while it works. */
+class SwitchedBackup implements BackupPort {
+  isWorking = true;
+  saveLog = () => (this.isWorking ? ('saved' as const) : ('lost' as const));
+  tryToSaveLog: BackupPort['tryToSaveLog'] = () => Promise.resolve(this.isWorking);
+  isCurrent = () => this.isWorking;
+  holdsPart = () => false;
+  removeNamespace = () => true;
+}
+
+async function withBackup(keep = 0) {
+  const snapshotPolicy = { intervalMs: 0, keep, keepRequested: keep, logBytes: LARGE };
+  const host = new LoneNode(SEED, SEGMENT_BYTES, { snapshotPolicy });
+  const backup = (host.backups = new SwitchedBackup());
+  host.hasCheckpoints = true;
+  const run = await booted(host);
+  await host.drive(put(run, 60));
+  return { host, backup, run };
+}
+
+const formsOf = ({ archive }: NodeRun): readonly string[] =>
+  archive
+    .records()
+    .map(({ parts }) => (parts.some(({ checkpoint }) => checkpoint?.isDetached) ? 'copied' : 'linked'));
+
+/** Goal: one corrupt file never destroys a lone group and all its snapshots, unless a backup has the data. */
+describe('a group with one voter and a configured backup', () => {
+  test('gets hard links only while the backup is current, and a copy as soon as it is not', async () => {
+    const { host, backup, run } = await withBackup();
+    await host.drive(take(run));
+    await rounds(host);
+    expect(formsOf(run)).toEqual(['linked']);
+    backup.isWorking = false;
+    await until(host, 'a copy', () => formsOf(run).join() === 'linked,copied');
+    await host.drive(take(run));
+    host.passTime(RELEASE_MS);
+    await rounds(host);
+    expect(formsOf(run)).toEqual(['linked', 'copied', 'copied']);
+  });
+
+  test('gets a copy after a start only if the backup stays silent', async () => {
+    const { host, backup, run } = await withBackup();
+    await host.drive(take(run));
+    await host.crash(false);
+    backup.isWorking = false;
+    const next = await booted(host);
+    await rounds(host);
+    expect(formsOf(next)).toEqual(['linked']);
+    host.passTime(3 * RELEASE_MS);
+    await until(host, 'a copy', () => formsOf(next).join() === 'linked,copied');
+  });
+
+  test('keeps its last copy and the log after it until the next copy is verified', async () => {
+    const { host, backup, run } = await withBackup();
+    backup.isWorking = false;
+    const copied = await host.drive(take(run));
+    backup.isWorking = true;
+    await host.drive(put(run, 60));
+    await host.drive(take(run));
+    await rounds(host);
+    await host.crash(false);
+
+    backup.isWorking = false;
+    host.snapshotPolicy = { intervalMs: 0, keep: 1, keepRequested: 1, logBytes: 1 };
+    const copying = jest.spyOn(SimCheckpoints.prototype, 'detach').mockRejectedValue(diskError('EIO'));
+    const next = await booted(host);
+    await rounds(host).finally(() => copying.mockRestore());
+    expect([formsOf(next), floorOf(next)]).toEqual([['copied', 'linked'], pointOf(copied)]);
+    host.passTime(3 * RELEASE_MS);
+    await until(host, 'its deletion', () => !idsOf(next).includes(copied!.snapshotId));
+    expect(formsOf(next).at(-1)).toBe('copied');
+  });
+
+  test('still gets the snapshot that its backup needs if a copy has no room', async () => {
+    const { host, backup, run } = await withBackup();
+    backup.isWorking = false;
+    const sizes = jest.spyOn(SimCheckpoints.prototype, 'bytesToDetach').mockReturnValue(LARGE);
+    await expect(host.drive(take(run))).rejects.toMatchObject({ code: 'storage_full' });
+    await host.drive(run.node.engine.snapshots.take('base')).finally(() => sizes.mockRestore());
+    expect([formsOf(run), host.warnings.at(-1)]).toEqual([['linked'], expect.stringContaining('only links')]);
+    await until(host, 'a copy', () => formsOf(run).join() === 'linked,copied');
+  });
 });

@@ -2,6 +2,7 @@ import { META_GROUP } from '#contracts';
 import type { Replica } from '../../group/replica';
 import { CHECKPOINTS_LEVEL } from '../../protocol/levels';
 import type { SnapshotArchive, SnapshotPart } from './archive';
+import type { LoneGroups } from './lone-groups';
 import type { SnapshotRoom } from './snapshot-room';
 
 export interface CheckpointTakerOptions {
@@ -9,7 +10,7 @@ export interface CheckpointTakerOptions {
   readonly archive: SnapshotArchive;
   readonly room: Pick<SnapshotRoom, 'reserveCopy'>;
   readonly commandLevel: () => number;
-  readonly hasBackup: boolean;
+  readonly lone: Pick<LoneGroups, 'has'>;
 }
 
 /** A file of rows, a checkpoint that shares the files of its state, or one with copies of them. */
@@ -35,14 +36,13 @@ export class CheckpointTaker {
     return this.running.size > 0;
   }
 
-  formOf({ group, store, configuration }: Replica): PartForm {
-    const { archive, commandLevel, hasBackup } = this.options;
+  formOf({ group, store }: Replica): PartForm {
+    const { archive, commandLevel, lone } = this.options;
     // No erasure rewrites the parts of the meta group, so they must not contain deleted rows.
     const isPossible =
       group !== META_GROUP && store.checkpoint !== undefined && commandLevel() >= CHECKPOINTS_LEVEL;
     if (!isPossible || store.bytes() < archive.checkpoints.leastStateBytes) return 'rows';
-    // A learner may have no data yet.
-    return hasBackup || configuration.voters.length > 1 ? 'linked' : 'detached';
+    return lone.has(group) ? 'detached' : 'linked';
   }
 
   /** Creates a checkpoint of the state as of this call. No write to it may be in progress. */
@@ -66,8 +66,10 @@ export class CheckpointTaker {
     const { bytes } = created;
     await request.room;
     progressed();
-    if (form === 'linked') return { bytes, checkpoint: { generation: 0 } };
+    const linked = { bytes, checkpoint: { generation: 0 } };
+    if (form === 'linked') return linked;
     const reservation = await room.reserveCopy(snapshotId, group, created.bytesToDetach(clusterId));
+    if (reservation === undefined) return linked;
     try {
       await created.detach(clusterId, (writtenBytes) => {
         progressed();

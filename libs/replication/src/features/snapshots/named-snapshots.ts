@@ -11,16 +11,17 @@ import { readApplied, StatePieces, type Digest } from '#state-machine';
 import { isDiskFull } from '#volume';
 import type { NodeIdentity } from '../../cluster/identity';
 import { isNoRoom } from '../../disk/no-room';
-import { type Clock, StateDiskFull } from '../../ports';
+import { type Clock, type LogStore, StateDiskFull } from '../../ports';
 import type { Replica } from '../../group/replica';
 import { StateCorruption } from '../../group/state-corruption';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { CheckpointTaker } from './checkpoint-taker';
 import { Gathering } from './gathering';
 import type { HoldPoints } from './log-hold';
+import type { LoneGroups } from './lone-groups';
 import { PartQueue } from './part-queue';
 import type { RowsRoom } from './rows-room';
-import { describeGaps, gapsOf, isComplete, isUnproven } from './snapshot-gaps';
+import { describeGaps, gapsOf, isComplete, isReliable, isUnproven } from './snapshot-gaps';
 import type { SnapshotRoom } from './snapshot-room';
 
 /** Receives the results of named snapshots. */
@@ -51,7 +52,9 @@ export interface NamedSnapshotsOptions {
   readonly isDamaged: (group: GroupId) => boolean;
   /** Returns the other shard of this node that should hold the group, if there is one. */
   readonly shardWith: (group: GroupId) => MemberId | undefined;
-  readonly room: Pick<SnapshotRoom, 'claim' | 'noteFailure'>;
+  readonly room: Pick<SnapshotRoom, 'claim' | 'noteFailure' | 'hasSkippedCopy'>;
+  readonly log: Pick<LogStore, 'state'>;
+  readonly lone: Pick<LoneGroups, 'isExposed'>;
   readonly checkpoints: CheckpointTaker;
   readonly observer: SnapshotObserver;
   readonly onPublished: (record: SnapshotRecord) => void;
@@ -112,6 +115,20 @@ export class NamedSnapshots {
     const indexes = records.map((record) => indexIn(record, group));
     const taken = [...this.gathered.values()].flatMap(({ taken }) => taken.get(group) ?? []);
     return { published: indexes.slice(0, proven), coming: [...indexes.slice(proven), ...taken] };
+  }
+
+  /** Returns the exposed snapshots that release no log, because an earlier one is not exposed and can be rolled forward. */
+  passedOver(): readonly SnapshotRecord[] {
+    const { identity, log, lone, room } = this.options;
+    const records = this.records().filter(({ clusterId }) => clusterId === identity.clusterId);
+    const exposed = records.filter((record) => lone.isExposed(record));
+    if (exposed.length === 0 || room.hasSkippedCopy) return [];
+    const rollsForward = ({ group, index, revision }: SnapshotPart): boolean =>
+      revision === undefined && index >= (log.state(group)?.floorIndex ?? 0);
+    const last = records.findLast(
+      (record) => !exposed.includes(record) && isReliable(record) && record.parts.every(rollsForward),
+    );
+    return last === undefined ? [] : exposed.filter(({ createdMs }) => createdMs > last.createdMs);
   }
 
   /** Whether a snapshot is being written here. One that only waits for another group may never complete. */
@@ -224,12 +241,15 @@ export class NamedSnapshots {
     await Promise.all([this.queue.stop(), this.options.checkpoints.settled()]);
   }
 
-  /** Returns the snapshots of this cluster, except those that lack the group. */
+  /** Returns the snapshots of this cluster, except those that lack the group or are passed over. */
   private recordsWith(group: GroupId): readonly SnapshotRecord[] {
     const { clusterId } = this.options.identity;
     const lacksGroup = ({ missing = [], parts }: SnapshotRecord): boolean =>
       missing.includes(group) || parts.some((part) => part.group === group && part.isCorrupt);
-    const records = this.records().filter((record) => record.clusterId === clusterId && !lacksGroup(record));
+    const passedOver = this.passedOver();
+    const records = this.records().filter(
+      (record) => record.clusterId === clusterId && !lacksGroup(record) && !passedOver.includes(record),
+    );
     // The last complete snapshot only rolls forward with the log of the meta group, which is small.
     const lastComplete = records.findLastIndex((record) => isComplete(record));
     return group === META_GROUP && lastComplete >= 0 ? records.slice(0, lastComplete + 1) : records;

@@ -15,6 +15,7 @@ import { CheckpointTaker, type PartForm } from './checkpoint-taker';
 import { CheckpointVerifier } from './checkpoint-verifier';
 import { LogHold } from './log-hold';
 import { LogRelease } from './log-release';
+import { LoneGroups } from './lone-groups';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
 import { type Gaps, isUnproven } from './snapshot-gaps';
@@ -85,6 +86,7 @@ export class NodeSnapshots {
   readonly operations: SnapshotOperations;
   readonly notices: SnapshotNotices;
   readonly rewriter: SnapshotRewriter;
+  private readonly lone: LoneGroups;
   private readonly room: SnapshotRoom;
   private readonly release: LogRelease;
   private readonly named: NamedSnapshots;
@@ -102,8 +104,11 @@ export class NodeSnapshots {
     const { clusterId } = identity;
     const isUploading = (snapshotId: string, group: GroupId): boolean =>
       backups?.holdsPart(snapshotId, group) === true;
+    const hasBackup = backups !== undefined;
+    const lone = (this.lone = new LoneGroups({ ...options, clusterId }));
     this.peerParts = new PeerParts({
       ...options,
+      lone,
       member: identity.member,
       snapshots: () => this.named,
       replica: (group) => driver.get(group),
@@ -126,13 +131,13 @@ export class NodeSnapshots {
     });
     this.room = new SnapshotRoom({
       ...options,
+      hasBackup,
       rowBytes: () => this.stateBytes('rows'),
       mostCopyBytes: () => this.stateBytes('detached'),
       wouldFreeDisk: () => this.wouldFreeDisk(),
       makeRoom: async (bytes) => (await this.pruner.makeRoom(bytes, 'snapshot')).length > 0,
     });
-    const hasBackup = backups !== undefined;
-    this.checkpoints = new CheckpointTaker({ ...options, clusterId, room: this.room, hasBackup });
+    this.checkpoints = new CheckpointTaker({ ...options, clusterId, room: this.room, lone });
     this.verifier = new CheckpointVerifier({
       ...options,
       hasBackup,
@@ -144,6 +149,7 @@ export class NodeSnapshots {
       replica: (group) => driver.get(group),
       isDamaged: (group) => damaged.has(group),
       room: this.room,
+      lone,
       checkpoints: this.checkpoints,
       onPublished: (record) => this.advanced(record, record.parts),
     });
@@ -262,11 +268,17 @@ export class NodeSnapshots {
       isAwaited: options.isAwaited,
       isResponsible: options.isResponsible,
       lacksRoom: () => this.room.isLacking,
+      isExposed: () => this.isExposed(),
       haveRecovered: options.haveRecovered,
       hasChanged: () => this.hasChanged(),
       take: (kind) => this.operations.take(kind),
       onError: (error) => observer.warning('a scheduled snapshot failed; retrying', error),
     });
+  }
+
+  private isExposed(): boolean {
+    const newest = this.named.records().at(-1);
+    return newest !== undefined && this.lone.needsSuccessor(newest) && !this.named.isWriting;
   }
 
   /** Returns the size of the states whose parts would have this form. */
@@ -292,14 +304,16 @@ export class NodeSnapshots {
 
   /** Whether the disk lacks room, and a new snapshot fits and releases clearly more space than it takes. */
   private wouldFreeDisk(): boolean {
-    const { archive, log, driver, policy } = this.options;
+    const { archive, log, driver, policy, backups } = this.options;
     if (!this.lacksRoom() || driver.isDiskFull || driver.isDiskHung || this.isWriting) return false;
     const records = this.named.records();
     // Older snapshots may share the files of the newest one.
     const yielding = records.filter((record) => yieldsToFullDisk(record, policy));
     const older = yielding.filter((record) => record !== records.at(-1));
     const releasedBytes = archive.bytes(yielding) - archive.bytes(older) + this.hold.heldBytes;
-    const neededBytes = SIZE_MARGIN * this.stateBytes('rows') + this.stateBytes('detached');
+    // With backups, a copy that has no room is left out.
+    const copyBytes = backups === undefined ? this.stateBytes('detached') : 0;
+    const neededBytes = SIZE_MARGIN * this.stateBytes('rows') + copyBytes;
     const { freeBytes } = log.stats();
     return neededBytes < freeBytes && releasedBytes - neededBytes > freeBytes * LEAST_GAIN;
   }

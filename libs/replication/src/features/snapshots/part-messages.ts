@@ -14,6 +14,8 @@ export interface PartResponse {
   readonly isComing?: true;
   /** Set if the node has the snapshot, but not the group's state at the entry that names it. */
   readonly isMissing?: true;
+  /** Set if the snapshot shares files with the only copy of a group; see `LoneGroups`. */
+  readonly isExposed?: true;
 }
 
 /** Has a node reserve the room for its parts (`PeerKind.snapshotRoom`). */

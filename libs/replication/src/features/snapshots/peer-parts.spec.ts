@@ -12,6 +12,7 @@ test.each([
   };
   const parts: PeerParts = new PeerParts({
     clock: { monotonicMs: () => nowMs, after },
+    lone: { isExposed: () => false },
     holders: () => [2],
     network: { request: (_peer: number, _kind: number, body: Uint8Array) => parts.answer(body) },
     snapshots: () => ({ record: () => record, isGathering: () => false, hasFailed: () => hasFailed }),

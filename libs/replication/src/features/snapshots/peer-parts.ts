@@ -4,9 +4,10 @@ import type { Clock, Network } from '../../ports';
 import { decodeBody, encodeBody } from '../../protocol/json-bodies';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { SnapshotPart, SnapshotRecord } from './archive';
+import type { LoneGroups } from './lone-groups';
 import type { NamedSnapshots, SnapshotObserver } from './named-snapshots';
 import type { PartRequest, PartResponse } from './part-messages';
-import { awaitsDigest, type isReliable } from './snapshot-gaps';
+import { awaitsDigest, isReliable } from './snapshot-gaps';
 
 export interface PeerPartsOptions {
   readonly member: MemberId;
@@ -17,6 +18,7 @@ export interface PeerPartsOptions {
   /** Returns the nodes that hold a replica of a group, as far as this node knows. */
   readonly holders: (group: GroupId) => readonly MemberId[];
   readonly shardWith: (group: GroupId) => MemberId | undefined;
+  readonly lone: Pick<LoneGroups, 'isExposed'>;
   readonly nameOf: (member: MemberId) => string;
   readonly observer: Pick<SnapshotObserver, 'mismatch'>;
   /** A majority of the members has the same part, and this node has another one. */
@@ -71,9 +73,10 @@ export class PeerParts {
     const hasEnded = record !== undefined || this.options.snapshots().hasFailed(snapshotId);
     // The peer would take an earlier part for a state that differs from its own.
     const isMissing = part ? part.asOfMs !== undefined || part.isCorrupt === true : hasEnded;
+    const isExposed = record !== undefined && this.options.lone.isExposed(record);
     const answer: PartResponse = isMissing
       ? { part: null, isMissing }
-      : { part: part ?? null, ...(isComing && { isComing }) };
+      : { part: part ?? null, ...(isComing && { isComing }), ...(isExposed && { isExposed }) };
     return encodeBody(answer);
   }
 
@@ -105,27 +108,22 @@ export class PeerParts {
     throw new StateError('timeout', `No node has its part of group ${group} yet; it may still complete.`);
   }
 
-  /**
-   * Returns the records as the whole node has them, back to the last one that suffices: a part of another shard that
-   * doesn't suffice counts as missing.
-   */
-  async withShards(
-    records: readonly SnapshotRecord[],
+  /** Returns the last of these snapshots that suffices in all shards of this node. */
+  lastThat(
     suffices: typeof isReliable,
-  ): Promise<readonly SnapshotRecord[]> {
-    const joined = [...records];
-    for (const record of records.filter(suffices).reverse()) {
-      const missing: GroupId[] = [];
-      for (const group of record.shardGroups ?? []) {
-        const shard = this.options.shardWith(group);
-        if (shard === undefined) continue;
-        const { part } = (await this.ask(shard, record.snapshotId, group)) ?? {};
-        if (!part || !suffices({ parts: [part] })) missing.push(group);
-      }
-      if (missing.length === 0) break;
-      joined[records.indexOf(record)] = { ...record, missing };
-    }
-    return joined;
+    records: readonly SnapshotRecord[],
+  ): Promise<SnapshotRecord | undefined> {
+    const candidates = records.filter((record) => suffices(record));
+    return this.lastInShards(candidates, ({ part }) => part !== null && suffices({ parts: [part] }));
+  }
+
+  /** Returns the last of these snapshots that is reliable in all shards of this node, and exposed in none. */
+  lastIndependent(records: readonly SnapshotRecord[]): Promise<SnapshotRecord | undefined> {
+    const candidates = records.filter((record) => isReliable(record) && !this.options.lone.isExposed(record));
+    return this.lastInShards(
+      candidates,
+      ({ part, isExposed }) => part !== null && isReliable({ parts: [part] }) && !isExposed,
+    );
   }
 
   /** Schedules the comparison of published parts. Those without a digest are left out. */
@@ -174,6 +172,21 @@ export class PeerParts {
     } finally {
       this.busy = false;
     }
+  }
+
+  private async lastInShards(
+    records: readonly SnapshotRecord[],
+    accepts: (response: PartResponse) => boolean,
+  ): Promise<SnapshotRecord | undefined> {
+    for (const record of records.toReversed()) {
+      const isAccepted = async (group: GroupId): Promise<boolean> => {
+        const shard = this.options.shardWith(group);
+        if (shard === undefined) return true;
+        return accepts((await this.ask(shard, record.snapshotId, group)) ?? { part: null });
+      };
+      if ((await Promise.all((record.shardGroups ?? []).map(isAccepted))).every(Boolean)) return record;
+    }
+    return undefined;
   }
 
   private async isDone({ record, part, peer, untilMs, vote }: Comparison): Promise<boolean> {

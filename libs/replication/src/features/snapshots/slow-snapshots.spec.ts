@@ -72,6 +72,7 @@ async function drive<Result>(work: Promise<Result>): Promise<Result> {
 
 function partFromPeer(snapshotId: string): Promise<SnapshotPart | undefined> {
   const parts: PeerParts = new PeerParts({
+    lone: { isExposed: () => false },
     clock,
     snapshots: () => snapshots,
     holders: () => [2 as MemberId],

@@ -46,7 +46,7 @@ export function isUnproven({ parts }: Pick<SnapshotRecord, 'parts'>): boolean {
   return parts.some((part) => part.checkpoint?.isDetached === true && awaitsDigest(part));
 }
 
-/** Whether the older snapshots may go for their room. Another replica or a backup has the data of a linked checkpoint. */
+/** Whether the older snapshots may go for their room. `LoneGroups` has a further rule for linked checkpoints. */
 export function isReliable(record: Pick<SnapshotRecord, 'parts' | 'missing'>): boolean {
   return isComplete(record) && !isUnproven(record);
 }

@@ -3,24 +3,31 @@ import type { SnapshotRecord } from './archive';
 import { PeerParts, type PeerPartsOptions } from './peer-parts';
 import { SnapshotPruner, type SnapshotPrunerOptions } from './snapshot-pruner';
 
-test('SNAPSHOT_KEEP spares the last snapshot that another shard has verified', async () => {
+test.each([
+  ['has not verified', { part: { group: 1, checkpoint: {}, digest: '' } }],
+  ['only links to its lone state', { part: { group: 1, checkpoint: {}, digest: 'known' }, isExposed: true }],
+])('SNAPSHOT_KEEP spares the snapshot before one that another shard %s', async (_, first) => {
   let records = [1, 2].map((createdMs) => ({
     snapshotId: `auto-${createdMs}`,
     createdMs,
     parts: [{ group: 0, digest: 'known' }],
     shardGroups: [1],
   })) as unknown as SnapshotRecord[];
-  const digests = new Map([['auto-1', 'known']]);
+  const responses = new Map([['auto-2', first]]);
   const request = (_peer: number, _kind: number, body: Uint8Array) => {
     const { snapshotId } = JSON.parse(new TextDecoder().decode(body)) as SnapshotRecord;
-    const part = { group: 1, checkpoint: {}, digest: digests.get(snapshotId) ?? '' };
-    return Promise.resolve(encodeBody({ part }));
+    const part = { group: 1, checkpoint: {}, digest: 'known' };
+    return Promise.resolve(encodeBody(responses.get(snapshotId) ?? { part }));
   };
   const pruner = new SnapshotPruner({
     archive: { retain: (keeps: (record: SnapshotRecord) => boolean) => (records = records.filter(keeps)) },
     policy: { keep: 1 },
     log: { space: () => 'enough' },
-    peerParts: new PeerParts({ shardWith: () => 2, network: { request } } as unknown as PeerPartsOptions),
+    peerParts: new PeerParts({
+      shardWith: () => 2,
+      lone: { isExposed: () => false },
+      network: { request },
+    } as unknown as PeerPartsOptions),
     records: () => records,
     isUploading: () => false,
     isVerifying: () => false,
@@ -29,7 +36,7 @@ test('SNAPSHOT_KEEP spares the last snapshot that another shard has verified', a
 
   await pruner.deleteExpired();
   expect(records).toHaveLength(2);
-  digests.set('auto-2', 'known');
+  responses.clear();
   await pruner.deleteExpired();
   expect(records.map(({ snapshotId }) => snapshotId)).toEqual(['auto-2']);
 });

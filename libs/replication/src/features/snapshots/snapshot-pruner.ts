@@ -19,7 +19,7 @@ export interface SnapshotPrunerOptions {
   readonly policy: SnapshotRetention;
   readonly log: Pick<LogStore, 'checkSpace' | 'space' | 'stats'>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly peerParts: Pick<PeerParts, 'withShards'>;
+  readonly peerParts: Pick<PeerParts, 'lastThat' | 'lastIndependent'>;
   /** Oldest first. */
   readonly records: () => readonly SnapshotRecord[];
   /** Whether a backup needs the snapshot to complete an upload. */
@@ -139,7 +139,10 @@ export class SnapshotPruner {
     return freeBytes - marginBytes;
   }
 
-  /** Deletes up to `most` of these snapshots, but not the last one that suffices in all shards. Returns the deleted ones. */
+  /**
+   * Deletes up to `most` of these snapshots, and returns them. It keeps the last one that suffices in all shards, and the last
+   * one that would outlast a corrupt file of a lone group.
+   */
   private async delete(
     chosen: readonly SnapshotRecord[],
     reason: string,
@@ -147,12 +150,14 @@ export class SnapshotPruner {
   ): Promise<readonly SnapshotRecord[]> {
     const { archive, log, records, peerParts, isUploading, isVerifying, observer } = this.options;
     if (chosen.length === 0) return [];
-    const last = (await peerParts.withShards(records(), suffices)).findLast(suffices);
+    const last = await peerParts.lastThat(suffices, records());
+    const independent = await peerParts.lastIndependent(records());
     // If each snapshot were deleted during its verification, the last reliable one would stay and grow indefinitely.
     const isSuccessor = (record: SnapshotRecord): boolean =>
       isVerifying(record) && record.createdMs > (last?.createdMs ?? 0);
     const mayGo = (record: SnapshotRecord): boolean =>
       record.snapshotId !== last?.snapshotId &&
+      record.snapshotId !== independent?.snapshotId &&
       !isSuccessor(record) &&
       (log.space() === 'low' || !isUploading(record));
     const unwanted = chosen

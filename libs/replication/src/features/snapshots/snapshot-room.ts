@@ -12,6 +12,9 @@ export interface SnapshotRoomOptions {
   readonly rowBytes: () => number;
   /** Returns the most that detaching its checkpoints can write. */
   readonly mostCopyBytes: () => number;
+  /** Whether backups are configured, current or not. */
+  readonly hasBackup: boolean;
+  readonly observer: { warning(what: string, error: Error): void };
   readonly wouldFreeDisk: () => boolean;
   /** Deletes old snapshots if that frees this many bytes. Resolves with whether it has. */
   readonly makeRoom: (bytes: number) => Promise<boolean>;
@@ -30,6 +33,8 @@ const PREPARED_MS = 20_000;
 export class SnapshotRoom {
   /** Whether the node needs a snapshot that had no room. A refused request of an operator doesn't count. */
   isLacking = false;
+  /** Whether a checkpoint of the last snapshot has kept its hard links, because its copy had no room. */
+  hasSkippedCopy = false;
   private prepared: Prepared | undefined;
   /** The copies for the last snapshot. Their size is only known once the groups have named it. */
   private copies = { snapshotId: '', bytes: 0, hadNoRoom: false };
@@ -59,11 +64,14 @@ export class SnapshotRoom {
     return prepared.room;
   }
 
-  /** Reserves the room for detaching a checkpoint. The caller releases it. */
-  reserveCopy(snapshotId: string, group: GroupId, bytes: number): Promise<Reservation> {
+  /** Reserves the room for detaching a checkpoint. The caller releases it. `undefined`: it keeps its hard links instead. */
+  reserveCopy(snapshotId: string, group: GroupId, bytes: number): Promise<Reservation | undefined> {
+    if (this.maySkipCopies(snapshotId)) return this.reserveOrSkip(snapshotId, group, bytes);
     if (this.copies.snapshotId !== snapshotId) this.copies = { snapshotId, bytes: 0, hadNoRoom: false };
     this.copies.bytes += bytes;
-    return this.reserveFor(snapshotId, { group, bytes });
+    // With backups, `wouldFreeDisk` has not counted the copies.
+    const mayUseMargin = this.mayUseMargin && !this.options.hasBackup;
+    return this.reserveFor(snapshotId, { group, bytes, mayUseMargin });
   }
 
   /** Notes the error with which a snapshot has failed. */
@@ -88,30 +96,57 @@ export class SnapshotRoom {
     const bytes = rowBytes();
     this.mayUseMargin = wouldFreeDisk();
     // The schedule repeats a refused snapshot often, and must not create checkpoints each time.
-    const copyBytes = this.copies.hadNoRoom ? Math.min(this.copies.bytes, mostCopyBytes()) : 0;
+    const expectsRefusal = this.copies.hadNoRoom && !this.maySkipCopies(snapshotId);
+    const copyBytes = expectsRefusal ? Math.min(this.copies.bytes, mostCopyBytes()) : 0;
     if (copyBytes > 0) (await this.reserveFor(snapshotId, { bytes: bytes + copyBytes })).release();
     const room = await this.reserveFor(snapshotId, { bytes });
     this.isLacking = false;
+    this.hasSkippedCopy = false;
     return new RowsRoom(room, bytes, (moreBytes) => this.reserveFor(snapshotId, { bytes: moreBytes }));
   }
 
-  private async reserveFor(
+  /** A backup needs a snapshot to become current. On a disk without room for a copy of the state, it would never get one. */
+  private maySkipCopies(snapshotId: string): boolean {
+    return this.options.hasBackup && kindOf({ snapshotId }) !== 'snap';
+  }
+
+  private async reserveOrSkip(
     snapshotId: string,
-    size: Pick<RoomRequest, 'bytes' | 'group'>,
-  ): Promise<Reservation> {
-    const { disk, makeRoom } = this.options;
-    const request = { work: 'snapshot', mayUseMargin: this.mayUseMargin, ...size } as const;
+    group: GroupId,
+    bytes: number,
+  ): Promise<Reservation | undefined> {
     try {
-      return await disk.reserve(request).catch(async (error: unknown) => {
-        const missingBytes = missingBytesOf(error);
-        // Otherwise old snapshots would stop the schedule for good. A request deletes none.
-        const mayMakeRoom = missingBytes !== undefined && kindOf({ snapshotId }) !== 'snap';
-        if (mayMakeRoom && (await makeRoom(missingBytes))) return disk.reserve(request);
-        throw error;
+      return await this.reserveOrMakeRoom(snapshotId, { work: 'snapshot', group, bytes });
+    } catch (error) {
+      if (!isNoRoom(error)) throw error;
+      this.hasSkippedCopy = true;
+      const what = `group ${group} has no current backup, and the snapshot ${snapshotId} only links to its files`;
+      this.options.observer.warning(what, error);
+      return undefined;
+    }
+  }
+
+  private async reserveFor(snapshotId: string, size: Omit<RoomRequest, 'work'>): Promise<Reservation> {
+    try {
+      return await this.reserveOrMakeRoom(snapshotId, {
+        work: 'snapshot',
+        mayUseMargin: this.mayUseMargin,
+        ...size,
       });
     } catch (error) {
       this.noteFailure(snapshotId, error);
       throw error;
     }
+  }
+
+  private reserveOrMakeRoom(snapshotId: string, request: RoomRequest): Promise<Reservation> {
+    const { disk, makeRoom } = this.options;
+    return disk.reserve(request).catch(async (error: unknown) => {
+      const missingBytes = missingBytesOf(error);
+      // Otherwise old snapshots would stop the schedule for good. A request deletes none.
+      const mayMakeRoom = missingBytes !== undefined && kindOf({ snapshotId }) !== 'snap';
+      if (mayMakeRoom && (await makeRoom(missingBytes))) return disk.reserve(request);
+      throw error;
+    });
   }
 }

@@ -38,6 +38,7 @@ class Scheduled {
       logOutgrown: () => this.outgrown,
       wouldFreeDisk: () => false,
       lacksRoom: () => false,
+      isExposed: () => false,
       haveRecovered: () => Promise.resolve(this.haveRecovered),
       scrubbings: () => this.scrubbings,
       isAwaited: () => Promise.resolve(this.isAwaited),

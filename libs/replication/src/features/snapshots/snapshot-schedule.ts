@@ -21,6 +21,8 @@ export interface SnapshotScheduleOptions {
   readonly wouldFreeDisk: () => boolean;
   /** Whether this node needs a snapshot that had no room. */
   readonly lacksRoom: () => boolean;
+  /** Whether the newest snapshot shares its files with the only copy of a group. */
+  readonly isExposed: () => boolean;
   /** Whether the groups that an incomplete snapshot lacks work again. */
   readonly haveRecovered: (gaps: Gaps) => Promise<boolean>;
   /** Identifies the erasures of moved namespaces that are under way. */
@@ -44,6 +46,8 @@ const ROOM_AGAIN_MS = 2_000;
 const RECOVERY_CHECK_MS = 10_000;
 /** Time after a recovery in which the other nodes leave the next snapshot to the responsible one. */
 const OTHERS_RECOVERY_MS = 30_000;
+/** The longest time between two attempts to replace an exposed snapshot. */
+const LONGEST_COPY_PAUSE_MS = 3_600_000;
 
 /** Minimum time between two snapshots that release something: the log and old snapshots are removed after a delay. */
 const RELEASE_MS = 60_000;
@@ -57,8 +61,8 @@ const OTHERS_OUTGROWN = 1.5;
 /**
  * Takes a snapshot when the newest one, scheduled or requested, is older than the interval and something was written since.
  * These don't wait for the interval, because they need a newer snapshot: a log that exceeds its limit, a nearly full
- * disk, the erasure of a namespace that has moved away, a snapshot that had no room, and a group that has recovered since
- * an incomplete snapshot.
+ * disk, the erasure of a namespace that has moved away, a snapshot that had no room or is exposed, and a group that has
+ * recovered since an incomplete snapshot.
  */
 export class SnapshotSchedule {
   private busy = false;
@@ -72,6 +76,9 @@ export class SnapshotSchedule {
   private nextRecoveryMs = 0;
   /** Doubles while the snapshots after a recovery are incomplete again. */
   private recoveryPauseMs = RELEASE_MS;
+  private nextCopyMs = 0;
+  /** Doubles while the new snapshots are exposed too, because their copies have no room. */
+  private copyPauseMs = RELEASE_MS;
   /** The incomplete snapshot for which the responsible node has had its turn. */
   private deferredId: string | undefined;
   /** The time since which the newest snapshot can't be rolled forward. */
@@ -124,7 +131,7 @@ export class SnapshotSchedule {
     return parts.some(({ checkpoint }) => checkpoint) ? AFTER_CHECKPOINTS_MS : RELEASE_MS;
   }
 
-  /** Takes a snapshot in place of one that had no room here, or that is incomplete. */
+  /** Takes a snapshot in place of one that had no room here, or that is exposed or incomplete. */
   private async makeUp(): Promise<void> {
     const { clock, take, records, intervalMs, isResponsible, lacksRoom, haveRecovered } = this.options;
     if (lacksRoom()) {
@@ -132,6 +139,7 @@ export class SnapshotSchedule {
       this.notBeforeMs = clock.monotonicMs() + RELEASE_MS;
       return;
     }
+    if (this.isDueToExposure()) return this.takeIndependent();
     const newest = records().at(-1);
     if (newest === undefined || isComplete(newest)) {
       this.recoveryPauseMs = RELEASE_MS;
@@ -149,6 +157,21 @@ export class SnapshotSchedule {
     this.nextRecoveryMs = clock.monotonicMs() + this.recoveryPauseMs;
     this.recoveryPauseMs *= 2;
     await take(isResponsible() ? 'auto' : 'base');
+  }
+
+  private isDueToExposure(): boolean {
+    const { clock, isExposed } = this.options;
+    if (isExposed()) return clock.monotonicMs() >= this.nextCopyMs;
+    this.copyPauseMs = RELEASE_MS;
+    this.nextCopyMs = 0;
+    return false;
+  }
+
+  private async takeIndependent(): Promise<void> {
+    const { clock, take } = this.options;
+    await take('base');
+    this.nextCopyMs = clock.monotonicMs() + this.copyPauseMs;
+    this.copyPauseMs = Math.min(2 * this.copyPauseMs, LONGEST_COPY_PAUSE_MS);
   }
 
   private async isDueToErasure(): Promise<boolean> {
