@@ -106,6 +106,8 @@ it.each([
   ['/admin/trim-wal?snapshot_id=snap-x', 404, 'not_found'],
   ['/admin/trim-wal', 400, 'invalid_request'],
   ['/admin/trim-wal?snapshot_id=', 400, 'invalid_request'],
+  ['/admin/trim-wal?snapshot_id=snap-x&force=true', 404, 'not_found'],
+  ['/admin/trim-wal?snapshot_id=snap-x&force=1', 400, 'invalid_request'],
   ['/admin/trim-wal?snapshot=snap-x', 400, 'invalid_request'],
 ])('rejects POST %s', async (path, status, code) => {
   const response = await test.send('POST', path);

@@ -4,7 +4,7 @@ import type { ReadinessCheck, SnapshotOperations } from '#replication';
 export type ShardMetric = Omit<MetricObjectWithValues<MetricValue<string>>, 'collect'>;
 
 /** The functions that the shards of a node call in each other. Arguments and results are copied. */
-export interface ShardCalls extends Pick<SnapshotOperations, 'isTaking' | 'manifest' | 'trim'> {
+export interface ShardCalls extends Pick<SnapshotOperations, 'isTaking' | 'manifest' | 'planTrim' | 'trim'> {
   ping(): void;
   readiness(): readonly ReadinessCheck[];
   metrics(): Promise<readonly ShardMetric[]>;

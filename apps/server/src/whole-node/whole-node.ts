@@ -54,7 +54,8 @@ export class WholeNode {
         })),
       isTaking: (snapshotId) => engine.snapshots.isTaking(snapshotId),
       manifest: () => engine.snapshots.manifest(),
-      trim: (snapshotId) => engine.snapshots.trim(snapshotId),
+      planTrim: (snapshotId, isForced) => engine.snapshots.planTrim(snapshotId, isForced),
+      trim: (cuts) => engine.snapshots.trim(cuts),
       openDump: (ns) => this.openDump(ns),
       readDump: (dump, maxBytes) => this.readDump(dump, maxBytes),
       closeDump: (dump) => {
@@ -134,12 +135,18 @@ export class WholeNode {
     };
   }
 
-  async trim(snapshotId: string): Promise<readonly LogSegment[]> {
-    const trimmed = await this.shards.each(async (shard) => {
+  /** No shard trims its log unless all can. */
+  async trim(snapshotId: string, isForced: boolean): Promise<readonly LogSegment[]> {
+    const plans = await this.shards.each(async (shard) => {
       // A shard may be younger than the snapshot.
       if (shard > 0 && !(await this.hasSnapshot(shard, snapshotId))) return [];
-      return inShard(shard, await this.shards.call(shard, 'trim', snapshotId));
+      return [{ shard, cuts: await this.shards.call(shard, 'planTrim', snapshotId, isForced) }];
     });
+    const trimmed = await Promise.all(
+      plans
+        .flat()
+        .map(async ({ shard, cuts }) => inShard(shard, await this.shards.call(shard, 'trim', cuts))),
+    );
     return trimmed.flat();
   }
 

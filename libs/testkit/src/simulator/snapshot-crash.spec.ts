@@ -61,7 +61,8 @@ async function snapshot({ node }: NodeRun, promised: Promised): Promise<Snapshot
 
 async function trim({ node }: NodeRun, promised: Promised, record: SnapshotRecord): Promise<number> {
   promised.trimmedTo = record;
-  return (await node.engine.snapshots.trim(record.snapshotId)).length;
+  const { snapshots } = node.engine;
+  return (await snapshots.trim(await snapshots.planTrim(record.snapshotId, false))).length;
 }
 
 /** Writes objects, takes two snapshots, and trims the log to each, with more writes in between. */

@@ -342,7 +342,7 @@ test('a replica counts as deleted only once its derived files are deleted', asyn
 /** A backup that has all entries while it works. */
 class SwitchedBackup implements BackupPort {
   isWorking = true;
-  saveLog = () => (this.isWorking ? ('saved' as const) : ('lost' as const));
+  saveLog: BackupPort['saveLog'] = () => (this.isWorking ? 'saved' : 'lost');
   tryToSaveLog: BackupPort['tryToSaveLog'] = () => Promise.resolve(this.isWorking);
   isCurrent = () => this.isWorking;
   holdsPart = () => false;
@@ -420,5 +420,53 @@ describe('a group with one voter and a configured backup', () => {
     await host.drive(run.node.engine.snapshots.take('base')).finally(() => sizes.mockRestore());
     expect([formsOf(run), host.warnings.at(-1)]).toEqual([['linked'], expect.stringContaining('only links')]);
     await until(host, 'a copy', () => formsOf(run).join() === 'linked,copied');
+  });
+});
+
+/** Goal: a request deletes no entries that only the log has, unless it is forced or the disk needs the room. */
+describe('a requested trim', () => {
+  async function trim({ node }: NodeRun, { snapshotId }: SnapshotRecord, isForced = false): Promise<void> {
+    const { snapshots } = node.engine;
+    await snapshots.trim(await snapshots.planTrim(snapshotId, isForced));
+  }
+
+  async function withFailingUpload() {
+    const { host, backup, run } = await withBackup();
+    backup.saveLog = () => 'waiting';
+    backup.tryToSaveLog = (group) => Promise.resolve(group !== DEFAULT_GROUP);
+    return { host, run, record: (await host.drive(take(run)))! };
+  }
+
+  test('changes no group while the backup lacks entries of one, unless it is forced', async () => {
+    const { host, run, record } = await withFailingUpload();
+    const floors = () => run.log.groups().map((group) => run.log.state(group)?.floorIndex);
+    const before = floors();
+    await expect(host.drive(trim(run, record))).rejects.toMatchObject({ code: 'not_ready' });
+    expect([floors(), host.alarms]).toEqual([before, []]);
+    await host.drive(trim(run, record, true));
+    // A repetition has nothing to delete.
+    await host.drive(trim(run, record));
+    expect([floorOf(run), host.alarms]).toEqual([pointOf(record), ['backup_gap']]);
+  });
+
+  test('needs no force on a nearly full disk', async () => {
+    const { host, run, record } = await withFailingUpload();
+    host.disk.capacityBytes = host.disk.usedBytes + LIMITS_OF_A_RUN.log.lowWaterBytes / 2;
+    await host.drive(run.log.checkSpace());
+    await host.drive(trim(run, record));
+    expect([floorOf(run), host.alarms]).toEqual([pointOf(record), ['backup_gap']]);
+  });
+
+  test('keeps the log of the last copied snapshot while the backup is not current', async () => {
+    const { host, backup, run } = await withBackup();
+    backup.isWorking = false;
+    await host.drive(take(run));
+    backup.isWorking = true;
+    await host.drive(put(run, 60));
+    const linked = (await host.drive(take(run)))!;
+    await rounds(host);
+    await host.crash(false);
+    backup.isCurrent = () => false;
+    await expect(host.drive(trim(await booted(host), linked))).rejects.toThrow('shares its files');
   });
 });

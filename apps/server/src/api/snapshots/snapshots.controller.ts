@@ -23,6 +23,12 @@ class TrimParameters {
     example: 'snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z',
   })
   snapshot_id?: string;
+
+  @OptionalField(oneOf(['true', 'false']), {
+    description: 'true: trim even if the backup lacks some of the entries',
+    example: 'false',
+  })
+  force?: 'true' | 'false';
 }
 
 class DumpParameters {
@@ -81,11 +87,11 @@ export class SnapshotsController {
     query: TrimParameters,
     summary: 'Delete the log segments of this node that a snapshot covers',
     response: TrimmedView,
-    errors: ['not_found', 'conflict'],
+    errors: ['not_found', 'conflict', 'not_ready'],
   })
   trim(request: HttpRequest<unknown, TrimParameters>): Promise<TrimmedView> {
-    const { snapshot_id: snapshotId } = request.query;
-    return this.snapshots.trim(snapshotId);
+    const { snapshot_id: snapshotId, force } = request.query;
+    return this.snapshots.trim(snapshotId, force === 'true');
   }
 
   @Route('GET /admin/dump', {

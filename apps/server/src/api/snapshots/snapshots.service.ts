@@ -50,9 +50,9 @@ export class SnapshotsService {
     return manifestResponse(await this.node.manifest());
   }
 
-  async trim(snapshotId: string | undefined): Promise<TrimmedView> {
+  async trim(snapshotId: string | undefined, isForced: boolean): Promise<TrimmedView> {
     if (!snapshotId) throw invalidField('snapshot_id', 'is required; GET /admin/snapshots lists the ids');
-    return trimmedResponse(await this.node.trim(snapshotId));
+    return trimmedResponse(await this.node.trim(snapshotId, isForced));
   }
 
   /** Starts streaming a dump and resolves once it has begun. */

@@ -18,6 +18,7 @@ import { LogRelease } from './log-release';
 import { LoneGroups } from './lone-groups';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
+import { RequestedTrim } from './requested-trim';
 import { type Gaps, isUnproven } from './snapshot-gaps';
 import { SnapshotNotices } from './snapshot-notices';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
@@ -171,6 +172,7 @@ export class NodeSnapshots {
       snapshots: this.named,
       peerParts: this.peerParts,
       verifier: this.verifier,
+      trimming: new RequestedTrim({ ...options, clusterId, snapshots: this.named }),
       room: this.room,
       notices: this.notices,
     });

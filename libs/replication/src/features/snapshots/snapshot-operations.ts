@@ -31,6 +31,14 @@ export interface DumpStream {
   close(): void;
 }
 
+/** The entries of a group that a trim deletes. The state has them on its disk. */
+export interface LogCut {
+  readonly group: GroupId;
+  readonly through: LogIndex;
+  /** False if a backup lacks some of them. */
+  readonly isSaved: boolean;
+}
+
 /** Prefix of a snapshot's id: `snap` for requested ones, `auto` for those of the schedule. */
 export type SnapshotPrefix = 'snap' | 'auto';
 
@@ -50,10 +58,13 @@ export interface SnapshotOperations {
   /** Whether this node has begun the snapshot, and has neither completed nor abandoned it. */
   isTaking(snapshotId: string): boolean;
   /**
-   * Trims this node's log as far as the snapshot contains it and RocksDB has persisted it. Resolves with the deleted
-   * segments. Rejects with `not_found`, or with `conflict` if the snapshot belongs to another log.
+   * Prepares the trimming of this node's log as far as the snapshot contains it, and deletes nothing. Rejects with
+   * `not_found`, or with `conflict` if the snapshot belongs to another log. Unless it is forced or the disk is nearly full,
+   * it rejects with `not_ready` while the backup lacks these entries, or an earlier snapshot of a lone group needs them.
    */
-  trim(snapshotId: string): Promise<readonly LogSegment[]>;
+  planTrim(snapshotId: string, isForced: boolean): Promise<readonly LogCut[]>;
+  /** Carries out a plan, and resolves with the deleted segments. */
+  trim(cuts: readonly LogCut[]): Promise<readonly LogSegment[]>;
   manifest(): Promise<NodeManifest>;
   /** Whether the other replicas confirm a part of this node, and its file is intact. Reads the whole file. */
   isIntact(snapshotId: string, part: SnapshotPart): Promise<boolean>;

@@ -18,15 +18,16 @@ import type { Forwarding } from '../../peers/forwarding';
 import { newestLogTimeMs } from '../../group/log-time';
 import type { Clock, LogSegment, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
-import type { BackupPort } from './backup-port';
 import type { CheckpointVerifier } from './checkpoint-verifier';
 import type { NamedSnapshots } from './named-snapshots';
 import type { PeerParts } from './peer-parts';
-import { isComplete, isUnproven } from './snapshot-gaps';
+import type { RequestedTrim } from './requested-trim';
+import { isComplete } from './snapshot-gaps';
 import type { SnapshotNotices } from './snapshot-notices';
 import type {
   DumpStream,
   HeldGroup,
+  LogCut,
   NodeManifest,
   SnapshotKind,
   SnapshotOperations,
@@ -52,7 +53,7 @@ export interface SnapshotServiceOptions {
   readonly room: Pick<SnapshotRoom, 'prepare'>;
   readonly notices: SnapshotNotices;
   readonly damaged: DamagedGroups;
-  readonly backups: BackupPort | undefined;
+  readonly trimming: RequestedTrim;
   /** Returns a unique snapshot id; ids sort by time. */
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
 }
@@ -62,7 +63,6 @@ const LEADER_PATIENCE_MS = 2_000;
 const PROPOSAL_TIMEOUT_MS = 10_000;
 /** Limits the time without progress, not the duration of a snapshot. */
 const TAKING_TIMEOUT_MS = 300_000;
-const PROOF_CHECK_MS = 100;
 const READ_TIMEOUT_MS = 10_000;
 
 /** Implements operators' requests about snapshots. */
@@ -112,28 +112,12 @@ export class SnapshotService implements SnapshotOperations {
     return this.options.snapshots.isGathering(snapshotId);
   }
 
-  async trim(snapshotId: string): Promise<readonly LogSegment[]> {
-    const { driver, log, clusterId } = this.options;
-    const record = await this.proven(snapshotId);
-    if (record === undefined) {
-      throw new StateError('not_found', 'This node has no snapshot with this id.');
-    }
-    if (record.clusterId !== clusterId) {
-      throw new StateError(
-        'conflict',
-        'The snapshot was taken before this node was restored, so it belongs to another log.',
-      );
-    }
-    if (record.parts.some(({ isCorrupt }) => isCorrupt))
-      throw new StateError(
-        'conflict',
-        'The snapshot is corrupt, so a restore still needs the log before it.',
-      );
-    for (const { group, index } of record.parts) {
-      const replica = driver.get(group);
-      if (replica !== undefined) await this.trimGroup(replica, index);
-    }
-    return log.reclaim();
+  planTrim(snapshotId: string, isForced: boolean): Promise<readonly LogCut[]> {
+    return this.options.trimming.plan(snapshotId, isForced);
+  }
+
+  trim(cuts: readonly LogCut[]): Promise<readonly LogSegment[]> {
+    return this.options.trimming.run(cuts);
   }
 
   manifest(): Promise<NodeManifest> {
@@ -226,19 +210,6 @@ export class SnapshotService implements SnapshotOperations {
     throw new StateError('not_ready', `The snapshot ${snapshotId} was deleted before it had its digests.`);
   }
 
-  /** Resolves with the snapshot once the log may be trimmed for it, or once it has turned out to be corrupt. */
-  private async proven(snapshotId: string): Promise<SnapshotRecord | undefined> {
-    const { snapshots, clock } = this.options;
-    const untilMs = clock.monotonicMs() + TAKING_TIMEOUT_MS;
-    for (;;) {
-      const record = snapshots.record(snapshotId);
-      if (record === undefined || !isUnproven(record)) return record;
-      if (clock.monotonicMs() >= untilMs)
-        throw new StateError('not_ready', 'The snapshot is still being verified; try again later.');
-      await new Promise<void>((resolve) => clock.after(PROOF_CHECK_MS, resolve));
-    }
-  }
-
   private allGroups(): readonly GroupId[] {
     return [...new Set([META_GROUP, ...this.options.groups()])].sort((left, right) => left - right);
   }
@@ -259,17 +230,6 @@ export class SnapshotService implements SnapshotOperations {
   private async name(group: GroupId, command: SnapshotCommand): Promise<void> {
     const outcome = await this.options.forwarding.submit(group, command, PROPOSAL_TIMEOUT_MS);
     if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
-  }
-
-  private async trimGroup(replica: Replica, through: LogIndex): Promise<void> {
-    const { log, backups } = this.options;
-    // Normally the state has applied everything in the snapshot. After a repair it may be behind, and then only applied
-    // entries may be removed.
-    const index = Math.min(through, replica.releasable) as LogIndex;
-    await replica.store.flush();
-    await backups?.tryToSaveLog(replica.group, index);
-    const floor = log.state(replica.group)?.floorIndex ?? 0;
-    if (index > floor && log.term(replica.group, index) !== undefined) log.compact(replica.group, index);
   }
 
   private held(replica: Replica): HeldGroup {
