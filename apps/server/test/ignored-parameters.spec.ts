@@ -37,6 +37,7 @@ it('every admin route without a body names the parameter, or refuses it', async 
     '/admin/dump',
     '/admin/namespaces/{ns}/removal',
     '/admin/namespaces/{ns}/reopen',
+    '/admin/snapshots/{id}',
     '/admin/trim-wal',
   ]);
 });

@@ -145,6 +145,7 @@ const OPERATIONS = [
   ['delete', '/admin/cluster/nodes/{node_id}'],
   ['post', '/admin/snapshot'],
   ['get', '/admin/snapshots'],
+  ['delete', '/admin/snapshots/{id}'],
   ['get', '/admin/manifest'],
   ['post', '/admin/trim-wal'],
   ['put', '/admin/namespaces/{ns}'],

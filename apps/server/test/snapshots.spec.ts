@@ -59,6 +59,24 @@ it('returns the digests of checkpoints, unless the caller declines the wait', as
   expect(await digestOf('?digests=false').finally(() => opening.mockRestore())).toBe('');
 });
 
+it('deletes a snapshot, and the last one only with a confirmation', async () => {
+  const own = await startTestServer();
+  const take = async () =>
+    (await own.send('POST', '/admin/snapshot')).json<{ snapshot_id: string }>().snapshot_id;
+  const statusOf = async (name: string) => (await own.send('DELETE', `/admin/snapshots/${name}`)).status;
+  const ids = [await take(), await take()];
+  const statuses = await Promise.all(ids.map(statusOf));
+  expect(statuses.toSorted()).toEqual([200, 409]);
+  expect(await statusOf(ids[statuses.indexOf(200)]!)).toBe(404);
+  const last = ids[statuses.indexOf(409)]!;
+  const deleted = await own.send('DELETE', `/admin/snapshots/${last}?confirm=true`);
+  expect(deleted.json()).toEqual({ snapshot_id: last, nodes: [expect.any(String)] });
+  expect((await own.send('GET', '/admin/manifest')).json()).toMatchObject({
+    snapshots: [],
+    bytes: { snapshots: 0 },
+  });
+});
+
 describe('a snapshot that takes longer than a request may be silent', () => {
   afterEach(() => jest.restoreAllMocks());
 

@@ -1,6 +1,6 @@
 import { ScriptedNode } from '../../test/scripted-node';
 
-/** Goal: `snapshot create` handles the response of a long snapshot. Method: a node with scripted replies. */
+/** Goal: `snapshot create` and `delete` handle the responses of a node. Method: a node with scripted replies. */
 const node = new ScriptedNode({});
 
 test('prints the id that follows the line breaks', async () => {
@@ -20,4 +20,13 @@ test('reports the error line of a response that is cut', async () => {
   node.reply = { status: 200, text, isCut: true };
   const { err, code } = await node.run(['snapshot', 'create']);
   expect([code, err]).toEqual([1, expect.stringContaining('There is no room. (storage_full)')]);
+});
+
+test('delete names the nodes, and confirms only with --yes', async () => {
+  node.reply = { status: 200, text: '{"snapshot_id":"snap-1","nodes":["a","b"]}' };
+  const result = await node.run(['snapshot', 'delete', 'snap-1']);
+  expect(result).toEqual({ out: 'deleted snap-1 on a, b\n', err: '', code: 0 });
+  expect(node.received.at(-1)).toMatchObject({ method: 'DELETE', url: '/admin/snapshots/snap-1' });
+  await node.run(['snapshot', 'delete', 'snap-1', '--yes']);
+  expect(node.received.at(-1)).toMatchObject({ url: '/admin/snapshots/snap-1?confirm=true' });
 });

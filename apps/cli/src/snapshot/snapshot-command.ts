@@ -5,6 +5,7 @@ import { ConnectionError, type Problem } from '#client';
 import { META_GROUP } from '#contracts';
 import type { SnapshotPart, SnapshotRecord } from '#replication';
 import type { Archive } from '#snapshots';
+import type { RequestOverrides } from '../client/connection';
 import { AdminClient, type ClientOptions } from '../cluster/admin-client';
 import { checkParts, storedPart, withoutCorruptParts } from '../data/check-parts';
 import { expectStopped, snapshotIn, snapshotsIn, exists, foldersIn } from '../data/data-folder';
@@ -37,6 +38,14 @@ Examples:
   $ agentstate snapshot create
   $ agentstate snapshot create --endpoint http://10.0.0.2:8080
 `;
+const DELETE_HELP = `
+Deletes the snapshot on every node of a running cluster. If no other complete snapshot or current backup could replace it,
+the command needs --yes. If a node is down, the others delete the snapshot, and the command names that node and exits with 1;
+repeat it when the node is back. The connection and the token are those of snapshot create.
+
+Examples:
+  $ agentstate snapshot delete snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z
+`;
 const LIST_HELP = `
 Examples:
   $ agentstate snapshot list --data-dir ./data
@@ -64,26 +73,23 @@ Examples:
 `;
 /** In effect no limit: a node sends line breaks while it writes, and `fetch` itself fails after 300 s of silence. */
 const CREATE_TIMEOUT_MS = 7 * 86_400_000;
+/** The response to a retry would not name the nodes that the first attempt has reached. */
+const DELETE_SETTINGS: RequestOverrides = { retry: { maxRetries: 0 }, timeoutMs: 120_000 };
 
 export function snapshotCommand(terminal: Terminal): Command {
   return new Command('snapshot')
-    .description('create, list, verify, export and import named snapshots')
+    .description('create, list, verify, export, import and delete named snapshots')
     .addCommand(createCommand(terminal))
     .addCommand(listCommand(terminal))
     .addCommand(verifyCommand(terminal))
     .addCommand(exportCommand(terminal))
-    .addCommand(importCommand(terminal));
+    .addCommand(importCommand(terminal))
+    .addCommand(deleteCommand(terminal));
 }
 
 function createCommand(terminal: Terminal): Command {
-  return new Command('create')
+  return online('create', CREATE_HELP)
     .description('create a snapshot of a running cluster')
-    .option('--endpoint <url>', 'URL of a node (default: AGENTSTATE_ENDPOINT, or http://127.0.0.1:8080)')
-    .option(
-      '--token <token>',
-      'capability token (default: AGENTSTATE_TOKEN, which is safer: other users can see command lines)',
-    )
-    .addHelpText('after', CREATE_HELP)
     .action(async (options: ClientOptions) => {
       terminal.out(`${await createSnapshot(new AdminClient(options, terminal))}\n`);
     });
@@ -125,6 +131,24 @@ function reasonOfCut(text: string): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+function deleteCommand(terminal: Terminal): Command {
+  return online('delete', DELETE_HELP)
+    .description('delete a snapshot on all nodes of a running cluster')
+    .argument('<id>', 'id of the snapshot')
+    .option('--yes', 'delete it even if no other complete snapshot or current backup could replace it')
+    .action(async (snapshotId: string, options: ClientOptions & { readonly yes?: true }) => {
+      const route = `/admin/snapshots/${encodeURIComponent(snapshotId)}${options.yes ? '?confirm=true' : ''}`;
+      const response = await new AdminClient(options, terminal).send(
+        'DELETE',
+        route,
+        undefined,
+        DELETE_SETTINGS,
+      );
+      const { nodes } = response as { readonly nodes: readonly string[] };
+      terminal.out(`deleted ${oneLine(`${snapshotId} on ${nodes.join(', ')}`)}\n`);
+    });
 }
 
 function listCommand(terminal: Terminal): Command {
@@ -205,6 +229,16 @@ async function verdictOn(dataDir: string, record: SnapshotRecord): Promise<strin
 async function warnOfGaps(record: SnapshotRecord, terminal: Terminal): Promise<void> {
   const gaps = await gapsText(record);
   if (gaps !== undefined) terminal.err(`the snapshot ${record.snapshotId} is incomplete: ${gaps}\n`);
+}
+
+function online(name: string, help: string): Command {
+  return new Command(name)
+    .option('--endpoint <url>', 'URL of a node (default: AGENTSTATE_ENDPOINT, or http://127.0.0.1:8080)')
+    .option(
+      '--token <token>',
+      'capability token (default: AGENTSTATE_TOKEN, which is safer: other users can see command lines)',
+    )
+    .addHelpText('after', help);
 }
 
 function offline(name: string, help: string): Command {

@@ -135,6 +135,11 @@ export class WholeNode {
     };
   }
 
+  /** The shards are members of the cluster, so the engine reaches all of them. */
+  deleteSnapshot(snapshotId: string, isConfirmed: boolean): Promise<readonly string[]> {
+    return this.engine.snapshots.delete(snapshotId, isConfirmed);
+  }
+
   /** No shard trims its log unless all can. */
   async trim(snapshotId: string, isForced: boolean): Promise<readonly LogSegment[]> {
     const plans = await this.shards.each(async (shard) => {

@@ -41,6 +41,8 @@ export const PeerKind = {
   /** Before a named snapshot, the receiver reserves its room; afterwards it learns which groups have not named it. */
   snapshotRoom: 44,
   snapshotNamed: 45,
+  /** An operator's request to delete a named snapshot. */
+  snapshotDeletion: 46,
   /** Bytes of a series of `snapshotChunk` or `namespaceRows` responses. */
   downloadRange: 48,
   /** Polls for pools of workers: the namespaces whose turn is next, and the stops and outcomes of runs. */

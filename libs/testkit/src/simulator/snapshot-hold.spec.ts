@@ -470,3 +470,18 @@ describe('a requested trim', () => {
     await expect(host.drive(trim(await booted(host), linked))).rejects.toThrow('shares its files');
   });
 });
+
+test('the last snapshot can be deleted without a confirmation only while the backup is current', async () => {
+  const { host, backup, run } = await withBackup();
+  backup.isWorking = false;
+  const { snapshotId } = (await host.drive(take(run)))!;
+  const deleted = () => host.drive(run.node.engine.snapshots.delete(snapshotId, false));
+  await expect(deleted()).rejects.toMatchObject({ code: 'conflict' });
+  backup.isWorking = true;
+  await deleted();
+  expect(snapshotsOnDisk(host)).toEqual([]);
+  await host.crash(true);
+  const next = await booted(host);
+  await rounds(host);
+  expect(idsOf(next)).toEqual([]);
+});

@@ -1,12 +1,18 @@
 import { Controller } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
-import { dataNamespaceError } from '../../http/identifiers';
+import { dataNamespaceError, pathParameter } from '../../http/identifiers';
 import type { HttpRequest } from '../../pipeline';
 import { Route } from '../openapi';
 import { oneOf, OptionalField, TEXT } from '../requests/fields';
 import { SnapshotsService } from './snapshots.service';
-import { ManifestView, SnapshotListView, SnapshotView, TrimmedView } from './snapshots.view';
+import {
+  DeletedSnapshotView,
+  ManifestView,
+  SnapshotListView,
+  SnapshotView,
+  TrimmedView,
+} from './snapshots.view';
 
 class TakeParameters {
   @OptionalField(oneOf(['true', 'false']), {
@@ -15,6 +21,14 @@ class TakeParameters {
     example: 'true',
   })
   digests?: 'true' | 'false';
+}
+
+class DeleteSnapshotParameters {
+  @OptionalField(oneOf(['true', 'false']), {
+    description: 'true: delete it even if no other complete snapshot or current backup could replace it',
+    example: 'false',
+  })
+  confirm?: 'true' | 'false';
 }
 
 class TrimParameters {
@@ -71,6 +85,18 @@ export class SnapshotsController {
   })
   list(): Promise<SnapshotListView> {
     return this.snapshots.list();
+  }
+
+  @Route('DELETE /admin/snapshots/:id', {
+    capability: 'ADMIN',
+    query: DeleteSnapshotParameters,
+    summary: 'Delete a named snapshot on every node',
+    path: [{ name: 'id', description: 'Id of the snapshot', example: 'snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z' }],
+    response: DeletedSnapshotView,
+    errors: ['not_found', 'conflict', 'not_ready'],
+  })
+  delete({ params, query }: HttpRequest<unknown, DeleteSnapshotParameters>): Promise<DeletedSnapshotView> {
+    return this.snapshots.delete(pathParameter(params, 'id'), query.confirm === 'true');
   }
 
   @Route('GET /admin/manifest', {

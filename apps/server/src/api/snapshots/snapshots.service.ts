@@ -19,6 +19,7 @@ import { DumpResponse } from './dump-response';
 import { gapFields, incompleteSnapshot } from './incomplete-snapshot';
 import { respondWhenDone } from './long-response';
 import type {
+  DeletedSnapshotView,
   ManifestView,
   SnapshotListView,
   SnapshotView,
@@ -44,6 +45,10 @@ export class SnapshotsService {
 
   async list(): Promise<SnapshotListView> {
     return snapshotLists(await this.node.manifest());
+  }
+
+  async delete(snapshotId: string, isConfirmed: boolean): Promise<DeletedSnapshotView> {
+    return { snapshot_id: snapshotId, nodes: await this.node.deleteSnapshot(snapshotId, isConfirmed) };
   }
 
   async manifest(): Promise<ManifestView> {

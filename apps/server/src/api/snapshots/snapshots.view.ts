@@ -90,6 +90,14 @@ export class SnapshotListView {
   incomplete_snapshots!: readonly IncompleteSnapshotView[];
 }
 
+export class DeletedSnapshotView {
+  @ApiProperty({ example: 'snap-01HQXVGZM8N3ZQ4Y5T6W7X8Y9Z' })
+  snapshot_id!: string;
+
+  @ApiProperty({ type: [String], example: ['node-1'], description: 'The nodes that had the snapshot' })
+  nodes!: readonly string[];
+}
+
 /** Result of trimming the log. */
 export class TrimmedView {
   @ApiProperty({ type: [String], example: ['0000000000000001.wal'], description: 'Deleted files' })

@@ -144,6 +144,11 @@ export class NamedSnapshots {
     return this.outcomes.get(snapshotId) === 'failed';
   }
 
+  /** A replica that is behind takes no part of this snapshot when it applies the entry. */
+  refuse(snapshotId: string): void {
+    this.remember(snapshotId, 'failed');
+  }
+
   /** Called while the replica's state is exactly as of the entry that names the snapshot. */
   take(replica: Replica, command: SnapshotCommand): void {
     const gathering = this.gatheringOf(command);

@@ -19,6 +19,7 @@ import { LoneGroups } from './lone-groups';
 import { NamedSnapshots, type SnapshotObserver } from './named-snapshots';
 import { PeerParts } from './peer-parts';
 import { RequestedTrim } from './requested-trim';
+import { SnapshotDeletion } from './snapshot-deletion';
 import { type Gaps, isUnproven } from './snapshot-gaps';
 import { SnapshotNotices } from './snapshot-notices';
 import type { SnapshotOperations, SnapshotPrefix } from './snapshot-operations';
@@ -62,6 +63,8 @@ export interface NodeSnapshotsOptions {
   readonly nameOf: (member: MemberId) => string;
   /** Returns the other members of the cluster. */
   readonly peers: () => readonly MemberId[];
+  /** Returns the members that have a document and have not been removed, including this one. */
+  readonly members: () => readonly MemberId[];
   /** Whether this node takes the scheduled snapshots of the cluster. */
   readonly isResponsible: () => boolean;
   readonly haveRecovered: (gaps: Gaps) => Promise<boolean>;
@@ -86,6 +89,7 @@ const FILLED_MS = 15_000;
 export class NodeSnapshots {
   readonly operations: SnapshotOperations;
   readonly notices: SnapshotNotices;
+  readonly deletion: SnapshotDeletion;
   readonly rewriter: SnapshotRewriter;
   private readonly lone: LoneGroups;
   private readonly room: SnapshotRoom;
@@ -102,34 +106,18 @@ export class NodeSnapshots {
 
   constructor(private readonly options: NodeSnapshotsOptions) {
     const { identity, driver, damaged, log, policy, backups } = options;
-    const { clusterId } = identity;
-    const isUploading = (snapshotId: string, group: GroupId): boolean =>
-      backups?.holdsPart(snapshotId, group) === true;
+    const { clusterId, member } = identity;
     const hasBackup = backups !== undefined;
     const lone = (this.lone = new LoneGroups({ ...options, clusterId }));
     this.peerParts = new PeerParts({
       ...options,
       lone,
-      member: identity.member,
+      member,
       snapshots: () => this.named,
       replica: (group) => driver.get(group),
       onOutvoted: (snapshotId, { group }) => this.outvoted(snapshotId, group),
     });
-    this.pruner = new SnapshotPruner({
-      ...options,
-      peerParts: this.peerParts,
-      records: () => this.named.records(),
-      blockedCopies: () =>
-        options.disk
-          .status()
-          .waits.flatMap(({ work, group, missingBytes }) =>
-            work === 'catch_up' && group !== undefined && damaged.get(group) instanceof StateDeleted
-              ? [{ group, missingBytes }]
-              : [],
-          ),
-      isVerifying: ({ snapshotId }) => snapshotId === this.verifier.snapshotId,
-      isUploading: ({ snapshotId, parts }) => parts.some(({ group }) => isUploading(snapshotId, group)),
-    });
+    this.pruner = this.newPruner();
     this.room = new SnapshotRoom({
       ...options,
       hasBackup,
@@ -166,20 +154,18 @@ export class NodeSnapshots {
       hold: this.hold,
       applied: (group) => driver.get(group)?.releasable,
     });
-    this.operations = new SnapshotService({
+    this.deletion = new SnapshotDeletion({
       ...options,
       clusterId,
+      member,
       snapshots: this.named,
       peerParts: this.peerParts,
-      verifier: this.verifier,
-      trimming: new RequestedTrim({ ...options, clusterId, snapshots: this.named }),
-      room: this.room,
-      notices: this.notices,
     });
+    this.operations = this.newService();
     this.rewriter = new SnapshotRewriter({
       ...options,
       clusterId,
-      isUploading,
+      isUploading: (snapshotId, group) => this.isUploading(snapshotId, group),
       makeRoom: (bytes) => this.pruner.makeRoom(bytes, 'erasure'),
       settled: () => this.named.settled(),
     });
@@ -256,6 +242,43 @@ export class NodeSnapshots {
     await Promise.all([this.rewriter.stop(), this.named.stop(), this.verifier.stop()]);
   }
 
+  private newPruner(): SnapshotPruner {
+    const { options } = this;
+    const { damaged } = options;
+    return new SnapshotPruner({
+      ...options,
+      peerParts: this.peerParts,
+      records: () => this.named.records(),
+      blockedCopies: () =>
+        options.disk
+          .status()
+          .waits.flatMap(({ work, group, missingBytes }) =>
+            work === 'catch_up' && group !== undefined && damaged.get(group) instanceof StateDeleted
+              ? [{ group, missingBytes }]
+              : [],
+          ),
+      isVerifying: ({ snapshotId }) => snapshotId === this.verifier.snapshotId,
+      isUploading: ({ snapshotId, parts }) => parts.some(({ group }) => this.isUploading(snapshotId, group)),
+    });
+  }
+
+  private newService(): SnapshotService {
+    const { options, named: snapshots, peerParts, verifier, room, notices, deletion } = this;
+    const { clusterId } = options.identity;
+    const trimming = new RequestedTrim({ ...options, clusterId, snapshots });
+    return new SnapshotService({
+      ...options,
+      clusterId,
+      snapshots,
+      peerParts,
+      verifier,
+      room,
+      notices,
+      deletion,
+      trimming,
+    });
+  }
+
   private newSchedule(): SnapshotSchedule {
     const { options } = this;
     const { policy, observer } = options;
@@ -276,6 +299,10 @@ export class NodeSnapshots {
       take: (kind) => this.operations.take(kind),
       onError: (error) => observer.warning('a scheduled snapshot failed; retrying', error),
     });
+  }
+
+  private isUploading(snapshotId: string, group: GroupId): boolean {
+    return this.options.backups?.holdsPart(snapshotId, group) === true;
   }
 
   private isExposed(): boolean {

@@ -30,3 +30,17 @@ export interface NamedNotice extends Omit<SnapshotCommand, 'kind'> {
   /** The groups that have not confirmed the entry. */
   readonly unnamed: readonly GroupId[];
 }
+
+/** Has a node delete a snapshot (`PeerKind.snapshotDeletion`). */
+export interface DeletionRequest {
+  readonly snapshotId: string;
+  /** Set if the node only responds, and deletes nothing. */
+  readonly isCheck?: true;
+}
+
+export interface DeletionResponse {
+  /** The groups of the parts that the node has, or is writing. */
+  readonly groups: readonly GroupId[];
+  /** The groups that it has in another complete snapshot, or whose backup is current. */
+  readonly replaceable: readonly GroupId[];
+}

@@ -58,6 +58,12 @@ export interface SnapshotOperations {
   /** Whether this node has begun the snapshot, and has neither completed nor abandoned it. */
   isTaking(snapshotId: string): boolean;
   /**
+   * Deletes a snapshot on all nodes, and resolves with the names of those that had it. Rejects with `not_found`, or with
+   * `conflict` if it isn't confirmed and nothing could replace the snapshot. If a node doesn't respond, the others delete
+   * it, and this rejects with `not_ready`.
+   */
+  delete(snapshotId: string, isConfirmed: boolean): Promise<readonly string[]>;
+  /**
    * Prepares the trimming of this node's log as far as the snapshot contains it, and deletes nothing. Rejects with
    * `not_found`, or with `conflict` if the snapshot belongs to another log. Unless it is forced or the disk is nearly full,
    * it rejects with `not_ready` while the backup lacks these entries, or an earlier snapshot of a lone group needs them.

@@ -22,6 +22,7 @@ import type { CheckpointVerifier } from './checkpoint-verifier';
 import type { NamedSnapshots } from './named-snapshots';
 import type { PeerParts } from './peer-parts';
 import type { RequestedTrim } from './requested-trim';
+import type { SnapshotDeletion } from './snapshot-deletion';
 import { isComplete } from './snapshot-gaps';
 import type { SnapshotNotices } from './snapshot-notices';
 import type {
@@ -53,6 +54,7 @@ export interface SnapshotServiceOptions {
   readonly room: Pick<SnapshotRoom, 'prepare'>;
   readonly notices: SnapshotNotices;
   readonly damaged: DamagedGroups;
+  readonly deletion: SnapshotDeletion;
   readonly trimming: RequestedTrim;
   /** Returns a unique snapshot id; ids sort by time. */
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
@@ -110,6 +112,10 @@ export class SnapshotService implements SnapshotOperations {
 
   isTaking(snapshotId: string): boolean {
     return this.options.snapshots.isGathering(snapshotId);
+  }
+
+  delete(snapshotId: string, isConfirmed: boolean): Promise<readonly string[]> {
+    return this.options.deletion.run(snapshotId, isConfirmed);
   }
 
   planTrim(snapshotId: string, isForced: boolean): Promise<readonly LogCut[]> {

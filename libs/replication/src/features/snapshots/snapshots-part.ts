@@ -50,6 +50,7 @@ export function snapshotsPart(context: NodeContext, settings: SnapshotSettings):
       [PeerKind.snapshotPart]: (_, body) => snapshots.answerPart(body),
       [PeerKind.snapshotRoom]: (_, body) => snapshots.notices.answerRoom(body),
       [PeerKind.snapshotNamed]: (_, body) => snapshots.notices.answerNamed(body),
+      [PeerKind.snapshotDeletion]: (_, body) => snapshots.deletion.answer(body),
     },
     begin: () => snapshots.begin(),
     tick: () => snapshots.tick(),
@@ -104,6 +105,8 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
       const members = [...identity.founders.map(({ member }) => member), ...directory.nodes.keys()];
       return [...new Set(members)].filter((member) => member !== identity.member);
     },
+    members: () =>
+      [...directory.nodes.values()].filter(({ state }) => state !== 'removed').map(({ member }) => member),
     isResponsible: () => isResponsible(context),
     haveRecovered: (gaps) => haveRecovered(context, gaps),
     scrubbings: () => begunScrubbings(directory).map(({ key }) => key),
