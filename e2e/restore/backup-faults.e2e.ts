@@ -68,7 +68,7 @@ describe('a backup', () => {
     await rename(folder, `${folder}-away`);
     await client.put('a', { body: 'never uploaded' });
     const lostMs = await moment();
-    await admin(url, 'POST', `trim-wal?snapshot_id=${(await takeSnapshot(url)).snapshot_id}`);
+    await admin(url, 'POST', `trim-wal?force=true&snapshot_id=${(await takeSnapshot(url)).snapshot_id}`);
     await rename(`${folder}-away`, folder);
     await client.put('a', { body: 'after the gap' });
     const laterMs = await moment();

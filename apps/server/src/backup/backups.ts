@@ -22,6 +22,9 @@ import { HistoryGate } from './history-gate';
 import { NodeRequests } from './node-requests';
 import { shareOf } from './shares';
 
+/** Until its first round, a node doesn't know whether its backup is current, and would soon copy its states into a snapshot. */
+const FIRST_ROUND_MS = 60_000;
+
 /**
  * Copies the cluster to storage outside of it: a named snapshot each day, and in each interval the new entries of the
  * log. A node only writes to the target of its own region. The nodes of a region hold no namespace that is pinned to
@@ -90,11 +93,11 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     const { signal } = this.stopping;
     // All nodes and shards upload at the same times, so that the backups of their groups end at the same moment.
     const intervalMs = this.config.backupIntervalSeconds * 1_000;
-    const pause = (): Promise<void> =>
-      setTimeout(intervalMs - (this.engine.time.nowMs() % intervalMs), undefined, { signal }).catch(
-        () => undefined,
-      );
-    for (await pause(); !signal.aborted; await pause()) await round();
+    const pause = (mostMs = Infinity): Promise<void> => {
+      const untilNextMs = intervalMs - (this.engine.time.nowMs() % intervalMs);
+      return setTimeout(Math.min(untilNextMs, mostMs), undefined, { signal }).catch(() => undefined);
+    };
+    for (await pause(FIRST_ROUND_MS); !signal.aborted; await pause()) await round();
   }
 
   private async round(gate: HistoryGate | undefined, metrics: BackupMetrics): Promise<void> {

@@ -48,6 +48,8 @@ export class GroupBackup {
   hasDiverged = false;
   /** The last listing, with the uploads since. */
   private stored: StoredGroup;
+  private lastRestores:
+    { readonly stored: StoredGroup; readonly index: LogIndex; readonly result: boolean } | undefined;
   private isListed = false;
   private isConfirmed = false;
   /** Set while objects that disappear may have been deleted by this node. */
@@ -93,7 +95,13 @@ export class GroupBackup {
 
   /** Whether the stored objects restore the state after an entry. */
   restores(index: LogIndex): boolean {
-    return basesOf(this.stored).some((base) => base.index <= index && this.continues(base.index, index));
+    const { stored } = this;
+    // The snapshots of a lone group need this in every tick, and it reads all keys.
+    if (this.lastRestores?.stored !== stored || this.lastRestores.index !== index) {
+      const result = basesOf(stored).some((base) => base.index <= index && this.continues(base.index, index));
+      this.lastRestores = { stored, index, result };
+    }
+    return this.lastRestores.result;
   }
 
   /** Whether the stored log has no gap between two entries. */

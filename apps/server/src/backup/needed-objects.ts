@@ -33,6 +33,8 @@ interface Intact {
  * uploaded it.
  */
 export class NeededObjects {
+  /** `unread`: another process has uploaded an object. `altered`: one was written again. Both last until {@link verify}. */
+  state: 'intact' | 'unread' | 'altered' = 'intact';
   /** The target, for uploads that are read back, and so need no second check. */
   readonly forUploads: BackupTarget;
   private listed: ReadonlyMap<string, ObjectInfo> = new Map();
@@ -46,13 +48,6 @@ export class NeededObjects {
         this.intact.set(key, { bytes: bytes.length, checksum: crc32(bytes) });
       },
     });
-  }
-
-  /** `unread`: another process has uploaded an object. `altered`: one was written again. Both last until {@link verify}. */
-  get state(): 'intact' | 'unread' | 'altered' {
-    const doubtful = [...this.listed.values()].filter((object) => !this.isIntact(object));
-    if (doubtful.some(({ key }) => this.intact.has(key))) return 'altered';
-    return doubtful.length > 0 ? 'unread' : 'intact';
   }
 
   /** Lists the objects. Returns false if they are not those of `stored`: one is gone, or another node has added one. */
@@ -86,6 +81,7 @@ export class NeededObjects {
       const read = (target: BackupTarget): Promise<boolean> => hasIntactBlocks(download(target, pieces));
       if (isComplete && (await this.isCorrupt(pieces, read))) corrupt.push(...pieces);
     }
+    this.updateState();
     return corrupt;
   }
 
@@ -123,6 +119,13 @@ export class NeededObjects {
       else if (known.version === undefined && object?.bytes === known.bytes)
         this.intact.set(key, { ...known, version: object.version });
     }
+    this.updateState();
+  }
+
+  private updateState(): void {
+    const doubtful = [...this.listed.values()].filter((object) => !this.isIntact(object));
+    if (doubtful.some(({ key }) => this.intact.has(key))) this.state = 'altered';
+    else this.state = doubtful.length > 0 ? 'unread' : 'intact';
   }
 
   private isIntact({ key, bytes, version }: ObjectInfo): boolean {

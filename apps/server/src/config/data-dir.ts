@@ -3,7 +3,7 @@ import { join, resolve } from 'node:path';
 import { reader } from './read-variable';
 import { StartError } from './start-error';
 
-const NODE_FILE = /^(node\.json|incarnation|rejoin\.json|restore\.json)(\.next)?$|^ballast$/;
+const NODE_FILE = /^(node\.json|incarnation|rejoin\.json|restore\.json|backup-processes)(\.next)?$|^ballast$/;
 const NODE_FOLDER =
   /^(wal|groups|snapshots|shards|lock|backup-work|restore\.building)$|^(quarantine|before-restore)-\d/;
 
