@@ -1,4 +1,4 @@
-import { rmSync, truncateSync } from 'node:fs';
+import { rmSync, truncateSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { Client } from '../../sdks/typescript/client/src';
 import { Scratch } from '../../tools/launcher/scratch';
@@ -7,7 +7,7 @@ import { place } from '../launcher/namespace-admin';
 import { atMoment, backedUp, moment, outputOf, restored } from '../launcher/restores/backups';
 import { filesBelow } from '../launcher/restores/target-damage';
 
-/** Goal: a restore from a backup is complete, or says what it lacks. Method: real nodes, and targets that have lost objects. */
+/** Goal: a restore from a backup is complete, or names its losses. Method: real nodes, and targets that have lost objects. */
 describe('a restore from a backup', () => {
   const scratch = new Scratch();
   let target: string;
@@ -94,6 +94,28 @@ describe('a restore from a backup', () => {
     truncateSync(path.join(target, piece), 40);
     expect(await restore()).toMatchObject({ code: 0, err: expect.stringContaining(piece) as string });
     expect(await idsIn()).toEqual(['a']);
+  });
+
+  test('warns if the end of the later log is lost, which may have had erasures', async () => {
+    const { server, url, client } = await start();
+    await backedUp([url]);
+    await client.put('shop', { id: 'ada' });
+    const beforeMs = await moment();
+    await client.put('shop', { id: 'later' });
+    await backedUp([url]);
+    const known = filesBelow(target);
+    await outputOf(['erase', 'shop', '--prefix', 'ada', '--endpoint', url]);
+    await backedUp([url]);
+    await server.kill();
+    writeFileSync(
+      path.join(target, path.dirname(known.find((key) => key.includes('/checkpoints/'))!), 'Thumbs.db'),
+      'x',
+    );
+    const at = ['--at', new Date(beforeMs).toISOString()];
+    expect((await restore(...at)).out).not.toMatch(/incomplete|corrupt/);
+    for (const key of filesBelow(target))
+      if (key.includes('/group-1/') && !known.includes(key)) rmSync(path.join(target, key));
+    expect((await restore(...at)).out).toContain('the log after this time is incomplete');
   });
 
   test('repeats later erasures and removals before the start, except those that the operator keeps', async () => {

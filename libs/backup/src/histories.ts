@@ -8,6 +8,8 @@ import { RestorePoints, recordedBeginMs, type RecordedHistory, type TimeRange } 
 import type { BackupTarget } from './target';
 
 export interface History extends RecordedHistory {
+  /** The keys of the missing and corrupt checkpoints, as far as they are known. */
+  readonly lostCheckpoints: readonly string[];
   readonly points: RestorePoints;
   /** The time of its last upload. Without a checkpoint, the upload may have been later. */
   readonly writtenMs: number;
@@ -15,14 +17,15 @@ export interface History extends RecordedHistory {
   readonly span: TimeRange;
 }
 
-/** Reads a history, even if it has nothing to restore. */
+/** Reads a history, even if none of its moments can be restored. */
 export async function readHistory(target: BackupTarget, stored: StoredHistory): Promise<History> {
   const intact = await readIntactCheckpoints(target, stored.checkpoints);
-  const expected = [
-    ...stored.checkpoints,
-    ...stored.claims.map(({ node }) => checkpointKey(stored.root, node)),
-  ];
-  const lacksCheckpoints = intact.size === 0 || expected.some((key) => !intact.has(key));
+  const claimed = stored.claims.map(({ node }) => checkpointKey(stored.root, node));
+  // Without claims, a file of another program can't be told from a corrupt checkpoint.
+  const lostCheckpoints = (claimed.length > 0 ? claimed : stored.checkpoints).filter(
+    (key) => !intact.has(key),
+  );
+  const lacksCheckpoints = intact.size === 0 || lostCheckpoints.length > 0;
   const checkpoints = [...intact.values()];
   const recorded = { stored, checkpoints, lacksCheckpoints };
   const points = await RestorePoints.read(target, recorded);
@@ -30,7 +33,13 @@ export async function readHistory(target: BackupTarget, stored: StoredHistory): 
   const recordedMs =
     Math.max(0, ...checkpoints.map(({ writtenMs }) => writtenMs ?? 0)) || newestBaseMs(stored);
   const writtenMs = lacksCheckpoints ? Math.max(recordedMs, points.lastMs) : recordedMs;
-  return { ...recorded, points, writtenMs, span: { fromMs: beginOf(recorded), untilMs: points.lastMs } };
+  return {
+    ...recorded,
+    lostCheckpoints,
+    points,
+    writtenMs,
+    span: { fromMs: beginOf(recorded), untilMs: points.lastMs },
+  };
 }
 
 /**

@@ -1,8 +1,10 @@
 import { erasureIn } from '#codec';
 import { EntryKind, META_GROUP, type GroupId, type LogEntry, type LogIndex } from '#contracts';
 import type { RequestedErasure } from '#replication';
-import { basesOf, endOfLog, lastIndexOf, type StoredGroup, type StoredHistory } from './catalog';
+import { basesOf, endOfLog, lastIndexOf, type StoredGroup } from './catalog';
+import { newestMark } from './checkpoint';
 import { unlessCorrupt } from './errors';
+import type { RecordedHistory } from './restore-points';
 import { readSegment } from './stored-log';
 import type { BackupTarget } from './target';
 
@@ -22,16 +24,18 @@ export interface RestoredMoment {
 /** Finds the erasures and removals that a history records after a moment. Downloads its whole log after that moment. */
 export async function laterErasures(
   target: BackupTarget,
-  { groups }: StoredHistory,
+  { stored: { groups }, checkpoints }: RecordedHistory,
   { timeMs, indexes }: RestoredMoment,
 ): Promise<LaterErasures> {
   const requests: RequestedErasure[] = [];
-  let isComplete = true;
+  const marks = checkpoints.flatMap((checkpoint) => checkpoint.groups);
+  let isComplete = marks.every((mark) => mark.timeMs <= timeMs || groups.has(mark.group));
   for (const stored of groups.values()) {
     if (stored.group === META_GROUP) continue;
     const restored = indexes.get(stored.group);
     let after = restored ?? indexBefore(stored, timeMs);
-    isComplete &&= endOfLog(stored, after) >= lastIndexOf(stored);
+    const lastIndex = Math.max(lastIndexOf(stored), newestMark(marks, stored.group)?.index ?? 0);
+    isComplete &&= endOfLog(stored, after) >= lastIndex;
     for (const segment of stored.segments.toSorted((left, right) => left.first - right.first)) {
       if (segment.last <= after) continue;
       const entries = await readSegment(target, segment).catch(unlessCorrupt);

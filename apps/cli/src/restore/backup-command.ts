@@ -5,7 +5,14 @@ import { Command } from 'commander';
 import { table } from '../cluster/table';
 import { sha256 } from '../data/sha256';
 import { CommandFailure, type Terminal } from '../terminal';
-import { historiesIn, nameOf, openBackup, timeText, type OpenedBackup } from './open-backup';
+import {
+  historiesIn,
+  lostCheckpointsText,
+  nameOf,
+  openBackup,
+  timeText,
+  type OpenedBackup,
+} from './open-backup';
 import { describeLosses } from './restore-point';
 
 interface ListOptions {
@@ -62,7 +69,7 @@ async function listRanges({ from, json, verify }: ListOptions, terminal: Termina
     const end = points.end();
     const losses = end === undefined ? 'it has no base of group 0' : await describeLosses(end);
     if (losses !== '') terminal.err(`the end of the backup of ${nameOf(history)} is incomplete: ${losses}\n`);
-    if (history.lacksCheckpoints) terminal.err(`a checkpoint of ${nameOf(history)} is missing or corrupt\n`);
+    if (history.lacksCheckpoints) terminal.err(`${lostCheckpointsText(history)}\n`);
     const name = { cluster_id: history.stored.clusterId, history: history.stored.history };
     for (const { fromMs, untilMs } of points.ranges)
       ranges.push({ from: timeText(fromMs), until: timeText(untilMs), ...name });

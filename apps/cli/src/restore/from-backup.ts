@@ -6,7 +6,14 @@ import { snapshotIn } from '../data/data-folder';
 import { CommandFailure, type Terminal } from '../terminal';
 import { downloadPoint, type Downloaded } from './backup-download';
 import { chooseHistory, type Choice } from './history-choice';
-import { historiesIn, nameOf, openBackup, timeText, type OpenedBackup } from './open-backup';
+import {
+  historiesIn,
+  lostCheckpointsText,
+  nameOf,
+  openBackup,
+  timeText,
+  type OpenedBackup,
+} from './open-backup';
 import { buildRestored, type Restored } from './restore-build';
 import { planRestore } from './restore-plan';
 import { describeLosses, restorePoint, type PointRequest } from './restore-point';
@@ -102,7 +109,7 @@ async function explainChoice(from: string, { chosen, others }: Choice, point: Re
   if (losses !== '') lines.push(`the backup is incomplete: ${losses}`);
   if (chosen.lacksCheckpoints)
     lines.push(
-      'a checkpoint is missing or corrupt, so nothing shows whether the newest objects of the log are all there',
+      `${lostCheckpointsText(chosen)}, so nothing shows whether the newest objects of the log are all there`,
     );
   for (const other of others.filter(
     ({ span }) => span.untilMs >= chosen.span.fromMs && span.fromMs <= point.timeMs,
@@ -122,15 +129,16 @@ async function findLaterErasures(
 ): Promise<readonly RequestedErasure[]> {
   const { laterErasures } = await import('#backup');
   bar.show('searching for later erasures', 0);
-  const { requests, isComplete } = await laterErasures(backup.target, chosen.stored, moment);
+  const { requests, isComplete } = await laterErasures(backup.target, chosen, moment);
+  const endMs = Math.max(moment.timeMs, chosen.points.end()?.timeMs ?? 0);
   const lines = [
     isComplete
-      ? `repeat the erasures and removals that were requested after ${timeText(chosen.span.untilMs)}, where the backup ends`
+      ? `repeat the erasures and removals that were requested after ${timeText(endMs)}, where the backup ends`
       : 'the log after this time is incomplete: repeat the later erasures and removals that are not named below',
   ];
   for (const other of await historiesIn(backup)) {
     if (other.stored.root === chosen.stored.root || other.span.untilMs <= moment.timeMs) continue;
-    const found = await laterErasures(backup.target, other.stored, {
+    const found = await laterErasures(backup.target, other, {
       timeMs: moment.timeMs,
       indexes: new Map(),
     });
@@ -149,7 +157,7 @@ async function findLaterErasures(
 function expectAcceptable({ absent, erasures }: Restored, chosen: History, request: BackupRequest): void {
   if (chosen.lacksCheckpoints && absent.length > 0 && !request.allowIncomplete) {
     throw new CommandFailure(
-      `the backup of ${nameOf(chosen)} is incomplete: it lacks group ${absent.join(', ')}. To restore what is left, add --allow-incomplete.`,
+      `the backup of ${nameOf(chosen)} is incomplete: it lacks group ${absent.join(', ')}. To restore the rest, add --allow-incomplete.`,
     );
   }
   const moving = erasures.find(({ result }) => result === 'moving')?.command.ns;

@@ -19,7 +19,7 @@ export interface Choice {
 }
 
 /**
- * Chooses the history to restore by the times at which each was written, never by what is left of it. A history that has lost
+ * Chooses the history to restore by the times at which each was written, never by its remaining objects. A history that has lost
  * objects then fails to restore, instead of giving way to the data of another cluster.
  */
 export async function chooseHistory(backup: OpenedBackup, request: HistoryRequest): Promise<Choice> {

@@ -44,6 +44,9 @@ export async function historiesIn(
 export const nameOf = ({ stored }: History): string =>
   `cluster ${stored.clusterId}, history ${stored.history}`;
 
+export const lostCheckpointsText = ({ lostCheckpoints, stored }: History): string =>
+  `checkpoints are missing or corrupt (${lostCheckpoints.join(', ') || `${stored.root}/checkpoints/`})`;
+
 export const timeText = (ms: number): string => new Date(ms).toISOString();
 
 function setting<Value>(

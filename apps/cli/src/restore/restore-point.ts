@@ -28,7 +28,7 @@ export async function restorePoint(
       : `${unreachable(points, request.from, atMs)} \`agentstate backup list\` shows the restorable times of ${name}.`;
   const partly =
     atMs === undefined
-      ? ' To restore what is left, add --allow-incomplete.'
+      ? ' To restore the rest, add --allow-incomplete.'
       : ` With --allow-incomplete, it restores the other groups to that time, but ${point && (await describeLosses(point))}.`;
   const others =
     choice.others.length > 0 ? `\nThe target has other histories. ${choicesText(choice.others)}` : '';

@@ -231,7 +231,6 @@ describe('an object of the log', () => {
     const node = new BackedUpNode();
     await node.write(2);
     const last = await node.write(2);
-    await node.backup.confirm();
     const [key, bytes] = [...node.objects][0]!;
     return { node, last, key, bytes };
   }
@@ -257,6 +256,14 @@ describe('an object of the log', () => {
       expect([node.backup.objectState, Buffer.compare(node.objects.get(key)!, bytes)]).toEqual(['intact', 0]);
     },
   );
+
+  test('that is altered before its first listing is not taken for intact', async () => {
+    const { node } = await withSegment();
+    const [key, bytes] = [...node.objects].at(-1)!;
+    node.objects.set(key, Buffer.from(bytes).fill(0, 20, 24));
+    await node.backup.confirm();
+    expect(node.backup.objectState).toBe('altered');
+  });
 
   test('from an earlier process is read once', async () => {
     const restarted = (await withSegment()).node.copy();

@@ -220,7 +220,7 @@ export class HistoryGate {
   private reportEmptied(): void {
     this.options.logger.error(
       { alarm: 'backup_objects_lost' },
-      'the backup target was emptied or replaced; uploading what it lacks. Check that its volume is mounted',
+      'the backup target was emptied or replaced; uploading a new backup. Check that its volume is mounted',
     );
   }
 }

@@ -20,11 +20,9 @@ export interface NeededObjectsOptions {
   readonly signal: AbortSignal;
 }
 
-/** An object as it was last known to be intact. An upload has no version until it is listed. */
-interface Intact {
-  readonly bytes: number;
+/** An object as it was last known to be intact. */
+interface Intact extends ObjectInfo {
   readonly checksum: number;
-  readonly version?: string;
 }
 
 /**
@@ -45,7 +43,9 @@ export class NeededObjects {
     this.forUploads = withOperations(target, {
       put: async (key, bytes) => {
         await target.put(key, bytes);
-        this.intact.set(key, { bytes: bytes.length, checksum: crc32(bytes) });
+        // This precedes the read-back, so every later change gives the object another version.
+        const object = (await target.describe(key)).find((listed) => listed.key === key);
+        if (object !== undefined) this.intact.set(key, { ...object, checksum: crc32(bytes) });
       },
     });
   }
@@ -103,8 +103,8 @@ export class NeededObjects {
     if (!(await read(withOperations(target, { get })))) return true;
     if (keys.some((key) => this.intact.has(key) && this.intact.get(key)?.checksum !== checksums.get(key)))
       return true;
-    for (const { key, bytes, version } of objects)
-      this.intact.set(key, { bytes, version, checksum: checksums.get(key) ?? 0 });
+    for (const object of objects)
+      this.intact.set(object.key, { ...object, checksum: checksums.get(object.key) ?? 0 });
     return false;
   }
 
@@ -113,12 +113,7 @@ export class NeededObjects {
     // Until then, an upload that isn't listed may be a piece of the next base.
     const hasNewBase = [...this.listed.keys()].some((key) => !listed.has(key));
     this.listed = listed;
-    for (const [key, known] of this.intact) {
-      const object = listed.get(key);
-      if (object === undefined && hasNewBase) this.intact.delete(key);
-      else if (known.version === undefined && object?.bytes === known.bytes)
-        this.intact.set(key, { ...known, version: object.version });
-    }
+    if (hasNewBase) for (const key of this.intact.keys()) if (!listed.has(key)) this.intact.delete(key);
     this.updateState();
   }
 
@@ -130,7 +125,7 @@ export class NeededObjects {
 
   private isIntact({ key, bytes, version }: ObjectInfo): boolean {
     const known = this.intact.get(key);
-    return known?.bytes === bytes && (known.version ?? version) === version;
+    return known?.bytes === bytes && known.version === version;
   }
 }
 

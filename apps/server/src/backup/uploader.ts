@@ -254,7 +254,7 @@ export class Uploader {
     }
   }
 
-  /** A name that only another history has leaves no trace in this one, so its pin starts no removal by itself. */
+  /** A name that only another history has leaves no trace in this one, so its pin starts no removal. */
   private async removePinned(): Promise<void> {
     const { engine, config } = this.options;
     const pinned = (await engine.namespaces.list())
