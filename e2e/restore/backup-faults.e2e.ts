@@ -15,8 +15,6 @@ import { place } from '../launcher/namespace-admin';
 import { filesWith, newCanary } from '../../tools/launcher/folder-search';
 import { admin, takeSnapshot } from '../launcher/restores/snapshots';
 
-const FIXTURE = path.join(__dirname, '../fixtures/backup-v1');
-
 const segmentsIn = (folder: string): readonly string[] =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((key) => /\/log\/[\d-]+$/.test(key))
@@ -185,10 +183,12 @@ describe('a backup', () => {
     }
   });
 
-  /** The release of data format 2 wrote three values, each 100 ms after the moment of the one before. */
-  test('of format 1 is listed and restored', async () => {
-    const moments = JSON.parse(readFileSync(path.join(FIXTURE, 'moments.json'), 'utf8')) as number[];
-    expect(await restorableRanges(FIXTURE)).toHaveLength(1);
-    for (const [value, timeMs] of moments.entries()) expect(await bodiesAt(FIXTURE, timeMs)).toEqual([value]);
+  /** The releases of the data formats 2 and 7 wrote three values, each at least 100 ms after the moment of the one before. */
+  test.each([1, 2])('of version %i is listed and restored', async (version) => {
+    const fixture = path.join(__dirname, `../fixtures/backup-v${version}`);
+    const moments = JSON.parse(readFileSync(path.join(fixture, 'moments.json'), 'utf8')) as number[];
+    expect(await restorableRanges(fixture)).toHaveLength(1);
+    for (const [value, timeMs] of moments.entries()) expect(await bodiesAt(fixture, timeMs)).toEqual([value]);
+    expect(await restored(await scratch.folder(), '--from', fixture)).toMatchObject([{ body: 2 }]);
   });
 });
