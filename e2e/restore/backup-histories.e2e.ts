@@ -148,7 +148,10 @@ describe('a copy of a data folder', () => {
         await backedUp(us);
         await Promise.all(nodes.map((node) => node.kill()));
         for (const { dataDir } of nodes) whileStopped(dataDir);
-        await Promise.all(nodes.map((node) => node.start()));
+        // The uploader starts before it can know the time of the cluster.
+        const uploader = nodes[1]!.spawn();
+        await until('its start', () => uploader.output.includes('"http_port"'));
+        await Promise.all([uploader.started(), nodes[0]!.start(), nodes[2]!.start()]);
       };
       const secrets = [newCanary(), newCanary()];
       /** An object that disappears during the search still counts. */
@@ -168,6 +171,7 @@ describe('a copy of a data folder', () => {
       await restart((dataDir) => cpSync(dataDir, `${dataDir}-copy`, { recursive: true }));
       await put(eu, secrets[1]!, 'undone');
       await put(eu, 'original');
+      const originalMs = await moment();
       await restart((dataDir) => {
         rmSync(dataDir, { recursive: true });
         cpSync(`${dataDir}-copy`, dataDir, { recursive: true });
@@ -184,7 +188,7 @@ describe('a copy of a data folder', () => {
       await until('the removal', () => leaks(secrets[1]!).length === 0);
       await backedUp(us);
       expect(await idsIn('--from', target)).toEqual(['copy']);
-      expect(await idsIn('--from', target, '--history', '1')).toEqual(['original']);
+      expect(await idsIn(...atMoment(target, originalMs))).toEqual(['original']);
     });
   });
 });

@@ -41,7 +41,8 @@ export class HistoryGate {
   private readonly queue = new Queue();
   /** By the rival and the root of the own history. */
   private readonly watches = new Map<string, RivalWatch>();
-  private readonly startedMs: number;
+  /** Monotonic, because the trusted clock is only set once the node has reached its peers. */
+  private readonly startedMs = performance.now();
   private claims: Claims | undefined;
   private uploader: Uploader | undefined;
   /** The root of the history in which the last check has found the claim of this process. */
@@ -51,9 +52,7 @@ export class HistoryGate {
   private hasReadHistory = false;
   private isStopped = false;
 
-  constructor(private readonly options: HistoryGateOptions) {
-    this.startedMs = options.engine.time.nowMs();
-  }
+  constructor(private readonly options: HistoryGateOptions) {}
 
   /** The uploader that may write; `undefined` while the node waits for another writer, or has stopped. */
   get current(): Uploader | undefined {
@@ -142,10 +141,12 @@ export class HistoryGate {
       rootOf({ clusterId, history: previous }),
       await this.newestMarkMs(clusterId, histories, [group]),
     );
+    await engine.backupHistories.refreshed();
     // A peer has been faster.
     if (this.historyOf(view).history !== previous) return;
     const history = historyAfter(histories);
-    await engine.backupHistories.begin({ history, sinceMs: this.startedMs, divergedGroup: group });
+    const sinceMs = Math.floor(engine.time.nowMs() - (performance.now() - this.startedMs));
+    await engine.backupHistories.begin({ history, sinceMs, divergedGroup: group });
     logger.error(
       { alarm: 'backup_diverged', group, history, previous },
       'the log does not continue the backup, for example because a data folder was put back from a copy; beginning a new history. The previous one stays restorable',
