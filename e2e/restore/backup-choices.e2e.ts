@@ -118,6 +118,31 @@ describe('a restore from a backup', () => {
     expect((await restore(...at)).out).toContain('the log after this time is incomplete');
   });
 
+  test('repeats no erasure that was refused for its idempotency key, or was only a retry', async () => {
+    const { server, url, client } = await start();
+    await backedUp([url]);
+    const post = async (ns: string, route: string, body: object) => {
+      const headers = { 'content-type': 'application/json', 'idempotency-key': 'same' };
+      return (
+        await fetch(`${url}/v1/${ns}/${route}`, { method: 'POST', headers, body: JSON.stringify(body) })
+      ).status;
+    };
+    for (const ns of ['before', 'after', 'retried']) await client.put(ns, { id: `of-${ns}` });
+    await post('before', 'erase', { prefix: 'nothing' });
+    await post('retried', 'erase', { prefix: 'nothing' });
+    const beforeMs = await moment();
+    await post('after', 'objects', { id: 'other' });
+    for (const ns of ['before', 'after']) expect(await post(ns, 'erase', { prefix: 'of-' })).toBe(422);
+    await post('retried', 'erase', { prefix: 'nothing' });
+    await backedUp([url]);
+    await server.kill();
+    const at = ['--at', new Date(beforeMs).toISOString()];
+    expect(
+      (await restore(...at)).out.match(/(?<=the erasure in )\w+|had been refused|was repeated/g),
+    ).toEqual(['before', 'had been refused', 'after', 'had been refused']);
+    expect((await idsIn(...at)).sort()).toEqual(['of-after', 'of-before', 'of-retried']);
+  });
+
   test('repeats later erasures and removals before the start, except those that the operator keeps', async () => {
     const { server, url, client } = await start();
     await backedUp([url]);

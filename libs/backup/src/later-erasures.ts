@@ -1,10 +1,12 @@
-import { erasureIn } from '#codec';
-import { EntryKind, META_GROUP, type GroupId, type LogEntry, type LogIndex } from '#contracts';
+import { erasureIn, idempotencyKeyIn } from '#codec';
+import { LIMITS, META_GROUP, type GroupId, type LogEntry, type LogIndex } from '#contracts';
 import type { RequestedErasure } from '#replication';
+import { isRecordedRows } from '#state-machine';
 import { basesOf, endOfLog, lastIndexOf, type StoredGroup } from './catalog';
 import { newestMark } from './checkpoint';
 import { unlessCorrupt } from './errors';
 import type { RecordedHistory } from './restore-points';
+import { entryTime, isCommand } from './segment';
 import { readSegment } from './stored-log';
 import type { BackupTarget } from './target';
 
@@ -33,18 +35,12 @@ export async function laterErasures(
   for (const stored of groups.values()) {
     if (stored.group === META_GROUP) continue;
     const restored = indexes.get(stored.group);
-    let after = restored ?? indexBefore(stored, timeMs);
+    const after = restored ?? indexBefore(stored, timeMs);
     const lastIndex = Math.max(lastIndexOf(stored), newestMark(marks, stored.group)?.index ?? 0);
-    isComplete &&= endOfLog(stored, after) >= lastIndex;
-    for (const segment of stored.segments.toSorted((left, right) => left.first - right.first)) {
-      if (segment.last <= after) continue;
-      const entries = await readSegment(target, segment).catch(unlessCorrupt);
-      isComplete &&= entries !== undefined;
-      if (entries === undefined) continue;
-      const found = entries.filter(({ index }) => index > after).flatMap(requestIn);
-      requests.push(...found.filter(({ tsMs }) => restored !== undefined || tsMs > timeMs));
-      after = segment.last;
-    }
+    const search = new BackwardSearch();
+    const isIntact = await readBackwards(target, stored, after, (entry) => search.take(entry));
+    isComplete &&= isIntact && endOfLog(stored, after) >= lastIndex;
+    requests.push(...search.requests().filter(({ tsMs }) => restored !== undefined || tsMs > timeMs));
   }
   return { requests: requests.sort((left, right) => left.tsMs - right.tsMs), isComplete };
 }
@@ -55,7 +51,59 @@ function indexBefore(stored: StoredGroup, timeMs: number): LogIndex {
   return base?.index ?? (((stored.segments[0]?.first ?? 1) - 1) as LogIndex);
 }
 
-function requestIn({ kind, data }: LogEntry): readonly RequestedErasure[] {
-  const request = kind === EntryKind.normal ? erasureIn(data) : undefined;
-  return request === undefined ? [] : [request];
+/** Passes each entry after an index to `take`, newest first. Resolves with false if an object was corrupt. */
+async function readBackwards(
+  target: BackupTarget,
+  { segments }: StoredGroup,
+  after: LogIndex,
+  take: (entry: LogEntry) => void,
+): Promise<boolean> {
+  let isIntact = true;
+  let before = Infinity;
+  for (const segment of segments.filter(({ last }) => last > after).reverse()) {
+    if (segment.first >= before) continue;
+    const entries = await readSegment(target, segment).catch(unlessCorrupt);
+    isIntact &&= entries !== undefined;
+    if (entries === undefined) continue;
+    entries
+      .filter(({ index }) => after < index && index < before)
+      .reverse()
+      .forEach(take);
+    before = segment.first;
+  }
+  return isIntact;
+}
+
+/**
+ * Collects the requests in a log that is read backwards. The log has commands, not their outcomes. An erasure had no effect if
+ * an earlier command has its idempotency key, and in this direction only the keys of erasures have to be kept in memory.
+ */
+class BackwardSearch {
+  private readonly found = new Set<RequestedErasure>();
+  /** The oldest request so far for each namespace and key. */
+  private readonly byKey = new Map<
+    string,
+    { readonly request: RequestedErasure; readonly fingerprint: string }
+  >();
+
+  take(entry: LogEntry): void {
+    if (!isCommand(entry) || isRecordedRows(entry.data)) return;
+    const request = erasureIn(entry.data);
+    if (request !== undefined) this.found.add(request);
+    const used = request !== undefined || this.byKey.size > 0 ? idempotencyKeyIn(entry.data) : undefined;
+    if (used === undefined) return;
+    const key = `${used.ns} ${used.key}`;
+    const later = this.byKey.get(key);
+    this.byKey.delete(key);
+    if (request !== undefined) this.byKey.set(key, { request, fingerprint: used.fingerprint });
+    if (later === undefined || later.request.tsMs >= entryTime(entry) + LIMITS.idempotencyMs) return;
+    this.found.delete(later.request);
+    // With the same fingerprint, it was only a retry.
+    if (later.fingerprint !== used.fingerprint) this.found.add({ ...later.request, wasRefused: true });
+  }
+
+  /** Oldest first, also within a millisecond. */
+  requests(): readonly RequestedErasure[] {
+    return [...this.found].reverse();
+  }
 }

@@ -11,6 +11,7 @@ import {
   type ErasureCommand,
   type ExpireCommand,
   type ForkCommand,
+  type IdempotencyKey,
   type IndexesCommand,
   type LeaseCommand,
   type RemovalCommand,
@@ -233,6 +234,14 @@ export function commandNamespace(
   readGuards(reader.u8(), reader);
   const isWrite = CLIENT_KINDS.has(kind);
   return { ns: reader.string(), isWrite };
+}
+
+/** Returns the idempotency key of a command with its namespace, without reading the rest. */
+export function idempotencyKeyIn(bytes: Uint8Array): (IdempotencyKey & { readonly ns: string }) | undefined {
+  if (GROUP_WIDE.has(bytes[1])) return undefined;
+  const reader = new ByteReader(bytes, COMMAND_HEADER_BYTES);
+  const { idempotency } = readGuards(reader.u8(), reader);
+  return idempotency && { ns: reader.string(), ...idempotency };
 }
 
 const ERASING_KINDS: ReadonlySet<number | undefined> = new Set([

@@ -10,6 +10,7 @@ export {
   commandTime,
   decodeCommand,
   erasureIn,
+  idempotencyKeyIn,
   viewCommand,
   type CommandView,
 } from './command-decoder';

@@ -142,7 +142,9 @@ async function findLaterErasures(
       timeMs: moment.timeMs,
       indexes: new Map(),
     });
-    const names = [...new Set(found.requests.map(({ command }) => command.ns))];
+    const names = [
+      ...new Set(found.requests.filter(({ wasRefused }) => !wasRefused).map(({ command }) => command.ns)),
+    ];
     if (names.length > 0)
       lines.push(
         `${nameOf(other)} has later erasures or removals, which are not repeated: ${names.join(', ')}`,

@@ -109,7 +109,7 @@ export async function buildRestored(
     const homeGroups = homeGroupsIn(meta) ?? Math.max(1, ...opened.keys());
     alignHomes(opened, homeGroups);
     const repeated = later.filter((request) => !isSkipped(request));
-    const erasures = repeatErasures(opened, repeated, { homeGroups, digest: sha256 });
+    const erasures = repeatErasures(opened, repeated, { homeGroups, digest: sha256, timeMs });
     const groups: RestoredGroup[] = [];
     for (const [group, store] of opened) {
       groups.push(beginAlone(store, group, { member, lastSeq }));

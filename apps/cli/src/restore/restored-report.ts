@@ -30,6 +30,8 @@ function describe({ command: { kind, ns }, tsMs }: RequestedErasure): string {
 
 function explainErasure(erasure: RepeatedErasure): string {
   const { kind, ns } = erasure.command;
+  if (erasure.result === 'refused')
+    return `${describe(erasure)} had been refused because of its Idempotency-Key, and is not repeated`;
   if (kind === 'erasure')
     return `${describe(erasure)} ${erasure.result === 'repeated' ? 'was repeated' : 'concerns a group that was not restored'}`;
   return erasure.result === 'repeated'
