@@ -162,7 +162,12 @@ export class RestorePoints {
     const ends = runs.filter(({ stored }) => this.isHeld(stored.group)).map(({ untilMs }) => untilMs);
     const held = stays.filter(({ untilMs }) => untilMs === undefined);
     const lastRoundMs = Math.max(...ends) - ROUND_MS;
-    const gaps = gapsIn(runs, held, lastRoundMs);
+    const { missing, earlier } = gapsIn(runs, held, lastRoundMs);
+    // Without a mark, an idle group only seems to end early.
+    const gaps = {
+      missing,
+      earlier: earlier.filter(({ group }) => this.sources.lastUploads.get(group)?.timeMs),
+    };
     const cutShort = this.cutShortIn(newest).filter((group) => !gaps.missing.includes(group));
     return { timeMs: Math.min(...ends), node, runs, gaps, cutShort };
   }

@@ -77,7 +77,10 @@ async function nothingFound(
   { from, cluster, history }: HistoryRequest,
 ): Promise<CommandFailure> {
   const all = (cluster ?? history) === undefined ? [] : await historiesIn(backup);
-  if (all.length === 0) return new CommandFailure(`${from} contains no complete backup. Check the location.`);
+  if (all.length === 0)
+    return new CommandFailure(
+      `${from} contains no complete backup. Check the location: it must be the target itself, not the folder of a cluster in it.`,
+    );
   return undecided(`${from} has no such ${history === undefined ? 'cluster' : 'history'}`, all);
 }
 

@@ -46,12 +46,14 @@ export async function describeLosses({ gaps, cutShort, runs }: RestorePoint): Pr
   return [...(groupsOfGaps(others).length > 0 ? [describeGaps(others)] : []), ...losses].join('; ');
 }
 
-function unreachable({ ranges }: RestorePoints, from: string, atMs: number): string {
+function unreachable(points: RestorePoints, from: string, atMs: number): string {
+  const { ranges } = points;
   const lastMs = ranges.findLast(({ untilMs }) => untilMs < atMs)?.untilMs;
   const nextMs = ranges.find(({ fromMs }) => fromMs > atMs)?.fromMs;
   if (lastMs === undefined)
     return `${from} contains no complete backup that begins before ${timeText(atMs)}. Check the location and the time.`;
+  const reason = points.end()?.cutShort.length ? ', because it has lost objects' : '';
   if (nextMs === undefined)
-    return `the backup ends at ${timeText(lastMs)}. Choose that time or an earlier one.`;
+    return `the backup ends at ${timeText(lastMs)}${reason}. Choose that time or an earlier one.`;
   return `the backup lacks the moments between ${timeText(lastMs)} and ${timeText(nextMs)}. Choose one of these times.`;
 }
