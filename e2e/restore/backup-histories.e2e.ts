@@ -7,7 +7,7 @@ import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { agentstate } from '../launcher/agentstate';
 import { Cluster } from '../launcher/cluster';
-import { place } from '../launcher/namespace-admin';
+import { membersOf, place } from '../launcher/namespace-admin';
 import { request } from '../launcher/repeated-request';
 import { atMoment, backedUp, moment, restored, verifiedTimes } from '../launcher/restores/backups';
 import { admin, takeSnapshot } from '../launcher/restores/snapshots';
@@ -132,6 +132,38 @@ describe('a copy of a data folder', () => {
     await backedUp([server.url]);
     await server.stop();
     expect(await idsIn('--from', target)).toEqual(['both']);
+  });
+
+  test('of each node of a cluster begins a history while the group with the undone writes is down', async () => {
+    const environment = {
+      BACKUP_INTERVAL: '1',
+      BACKUP_TARGETS: `local=${target}`,
+      WAL_SEGMENT_BYTES: '1MiB',
+    };
+    await Cluster.with({ nodes: 3, environment }, async (cluster) => {
+      const { nodes } = cluster;
+      const urls = nodes.map(({ url }) => url);
+      const { group_id: group } = await place(nodes[0]!, 'solo', { replicas: 1 });
+      const [holder] = await membersOf(nodes[0]!, group);
+      const others = cluster.others(cluster.node(holder!));
+      const stop = async () => {
+        await backedUp(urls, [0, 1, group]);
+        await Promise.all(nodes.map((node) => node.kill()));
+      };
+      await stop();
+      const copies = await Promise.all(nodes.map(({ dataDir }) => copyOf(dataDir)));
+      await Promise.all(nodes.map((node) => node.start()));
+      await put(urls[0]!, 'undone', 'solo');
+      await stop();
+      for (const [at, { dataDir }] of nodes.entries()) {
+        rmSync(dataDir, { recursive: true });
+        cpSync(copies[at]!, dataDir, { recursive: true });
+      }
+      await Promise.all(others.map((node) => node.start()));
+      await put(others[0]!.url, 'later');
+      await backedUp(others.map(({ url }) => url));
+      expect(await idsIn('--from', target, '--history', '1')).toEqual(['undone']);
+    });
   });
 
   test('of each node of a cluster begins one history, and pins cover the previous one', async () => {

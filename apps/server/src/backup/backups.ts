@@ -18,7 +18,7 @@ import { BackupLink, ENGINE } from '../replication';
 import { Shards } from '../shards/shards';
 import { Resharding } from '../whole-node/resharding';
 import { BackupMetrics } from './backup-metrics';
-import { HistoryGate } from './history-gate';
+import { HistoryGate, UploadsHeld } from './history-gate';
 import { NodeRequests } from './node-requests';
 import { shareOf } from './shares';
 
@@ -57,7 +57,8 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     const failed = (error: unknown): void => {
       if (signal.aborted) return;
       metrics.failures.inc();
-      logger.warn({ err: error }, 'a backup failed; retrying');
+      if (error instanceof UploadsHeld) logger.warn(`no backup was uploaded: ${error.message}`);
+      else logger.warn({ err: error }, 'a backup failed; retrying');
     };
     const target = this.openTarget();
     const shared = { config, engine, logger, signal, failed };

@@ -33,7 +33,7 @@ const REMEMBERED_PROCESSES = 100;
  * trimmed, and that a second copy is running before any entries differ.
  */
 export class Claims {
-  private readonly own: Claim;
+  readonly own: Claim;
   private processIds: readonly string[] | undefined;
 
   constructor(private readonly options: ClaimsOptions) {

@@ -23,6 +23,9 @@ export type HistoryGateOptions = Omit<UploaderOptions, 'history' | 'sinceMs' | '
 /** The other writers that a node waits for: those of an earlier history, of its own checkpoint, and of a diverged group. */
 type Rival = 'earlier' | 'claim' | 'diverged';
 
+/** The node doesn't upload, although the target works. */
+export class UploadsHeld extends Error {}
+
 const ANOTHER_WRITER = 'another copy of this cluster uploads to the same backup';
 
 /**
@@ -31,7 +34,8 @@ const ANOTHER_WRITER = 'another copy of this cluster uploads to the same backup'
  *
  * 1. The meta group names the history of the region. If an earlier history still grows, this cluster is the copy that diverged.
  * 2. The node looks for its claim. Without it, the target is new to this process, or was emptied, and is read again.
- * 3. Each group proves that its log continues the objects that this process has not uploaded.
+ * 3. Each group proves that its log continues the objects that this process has not uploaded. So does the meta group, on every
+ *    node: it differs if the whole cluster was put back, even while the groups with the undone writes are down.
  * 4. If one doesn't, the cluster begins a new history. Otherwise the node stores its claim, and may write.
  *
  * Wherever another writer has been at work, the node first waits until that is silent. If it keeps uploading, this process
@@ -67,7 +71,7 @@ export class HistoryGate {
   /** Resolves with the uploader once these groups have been checked. Rejects if the node must not write now. */
   enter(view: ClusterView, groups: readonly GroupId[]): Promise<Uploader> {
     return this.queue.run(async () => {
-      if (this.isStopped) throw new Error(`${ANOTHER_WRITER}; this node has stopped its uploads`);
+      if (this.isStopped) throw new UploadsHeld(`${ANOTHER_WRITER}; this node has stopped its uploads`);
       // After a start, the replica of the meta group may be behind. Without its quorum, the other groups continue.
       if (!this.hasReadHistory)
         await this.options.engine.backupHistories.refreshed().catch(this.options.failed);
@@ -77,11 +81,11 @@ export class HistoryGate {
   }
 
   private async admit(view: ClusterView, groups: readonly GroupId[]): Promise<Uploader> {
-    const { target, config, signal } = this.options;
+    const { target, engine, config, signal, failed } = this.options;
     signal.throwIfAborted();
     const name = this.historyOf(view);
     const root = rootOf(name);
-    await this.yieldToEarlier(name);
+    const marked = await this.yieldToEarlier(name);
     if (this.diverged?.root === root) {
       await this.beginHistory(view, name, this.diverged.group);
       return this.admit(view, groups);
@@ -97,35 +101,36 @@ export class HistoryGate {
 
     const known = standing === 'held' && this.current?.root === root ? this.current : undefined;
     const uploader = known ?? this.replaceUploader(name, standing === 'contested' ? own : []);
-    const group = await uploader.confirm(known ? groups : [...new Set([...own, ...groups])]);
+    const group = await uploader.confirm(known ? groups : [...new Set([META_GROUP, ...own, ...groups])]);
     if (group !== undefined) {
       this.close();
       this.diverged = { root, group };
       return this.admit(view, groups);
     }
+    if (!marked.includes(name.history)) await markHistory(target, name);
     if (known) return known;
 
-    if (name.history !== FIRST_HISTORY) await markHistory(target, name);
     if (standing !== 'held') await claims?.take(root, others);
     this.claimed = claims && root;
     this.watches.delete(`claim ${root}`);
     uploader.isOpen = true;
-    if (standing !== 'held' && others.length === 0) await uploader.progress.createIfAbsent();
+    if (claims === undefined || standing === 'held') return uploader;
+    // Without a quorum of the meta group, the other groups continue.
+    await engine.backupHistories.witness(claims.own.processId).catch(failed);
+    if (others.length === 0) await uploader.progress.createIfAbsent();
     return uploader;
   }
 
-  private async yieldToEarlier({ clusterId, history }: HistoryName): Promise<void> {
+  /** Resolves with the histories that have a marker, or need none. */
+  private async yieldToEarlier(name: HistoryName): Promise<readonly string[]> {
     const { target, engine } = this.options;
     const divergedGroup = engine.backupHistories.current?.divergedGroup;
-    if (divergedGroup === undefined) return;
-    const earlier = (await markedHistories(target, clusterId)).filter(
-      (other) => compareHistories(other, history) < 0,
-    );
-    this.expectSilence(
-      'earlier',
-      rootOf({ clusterId, history }),
-      await this.newestMarkMs(clusterId, earlier, [META_GROUP, divergedGroup]),
-    );
+    if (divergedGroup === undefined) return [FIRST_HISTORY];
+    const marked = await markedHistories(target, name.clusterId);
+    const earlier = marked.filter((other) => compareHistories(other, name.history) < 0);
+    const uploadMs = await this.newestMarkMs(name.clusterId, earlier, [META_GROUP, divergedGroup]);
+    this.expectSilence('earlier', rootOf(name), uploadMs);
+    return marked;
   }
 
   private async beginHistory(
@@ -168,13 +173,13 @@ export class HistoryGate {
     if (activity === 'silent') return;
     this.close();
     if (activity === 'unclear')
-      throw new Error(`waiting for two intervals, to see whether ${ANOTHER_WRITER}`);
+      throw new UploadsHeld(`waiting for two intervals, to see whether ${ANOTHER_WRITER}`);
     this.isStopped = true;
     logger.error(
       { alarm: 'backup_conflict' },
       `${ANOTHER_WRITER}; this node stops its uploads. Stop one of the two or give it another target, and then restart this node`,
     );
-    throw new Error(ANOTHER_WRITER);
+    throw new UploadsHeld(ANOTHER_WRITER);
   }
 
   private async newestMarkMs(

@@ -97,11 +97,18 @@ export class Uploader {
     return mark.timeMs - this.options.engine.time.logAheadMs();
   }
 
-  /** Checks the objects of these groups, and resolves with one whose log has diverged. A group that fails is checked again before its upload. */
+  /**
+   * Checks the objects of these groups, and resolves with one whose log has diverged. A group that fails is checked again before
+   * its upload. Only after the uploads of another copy does it keep the others from writing.
+   */
   async confirm(groups: readonly GroupId[]): Promise<GroupId | undefined> {
     const backups = groups.map((group) => this.backupOf(group));
-    await Promise.allSettled(backups.map((backup) => backup.confirm()));
-    return groups.find((_, at) => backups[at]?.hasDiverged);
+    const results = await Promise.allSettled(backups.map((backup) => backup.confirm()));
+    const diverged = groups.find((_, at) => backups[at]?.hasDiverged);
+    const failure = results.find((result) => result.status === 'rejected');
+    if (diverged === undefined && failure && this.options.suspects.length > 0 && !this.isOpen)
+      throw failure.reason;
+    return diverged;
   }
 
   /** Uploads the log of the groups up to one moment, and then records that moment. `timeMs` precedes the view. */

@@ -1,4 +1,4 @@
-import { type CommitSeq, META_GROUP, StateError, type WriteCommand } from '#contracts';
+import { type CommitSeq, META_GROUP, type PutOperation, StateError, type WriteCommand } from '#contracts';
 import { noLeader } from '../errors';
 import { DEFAULT_GROUP } from '../group/default-group';
 import type { Driver } from '../group/driver';
@@ -150,7 +150,12 @@ export class MetaWriter {
 /** Creates a document, or replaces the one with this version. */
 export function putDocument(id: string, bodyJson: string, version: CommitSeq | undefined): Operation {
   const condition = version === undefined ? { ifNoneMatch: true } : { ifMatch: version };
-  return { op: 'put', id, type: 'object', bodyJson, tags: {}, parents: [], ...condition };
+  return { ...putRegardless(id, bodyJson), ...condition };
+}
+
+/** Creates or replaces a document, whatever its version. */
+export function putRegardless(id: string, bodyJson: string): PutOperation {
+  return { op: 'put', id, type: 'object', bodyJson, tags: {}, parents: [] };
 }
 
 function putNamespace(namespace: NamespaceDocument): Operation {
@@ -162,7 +167,7 @@ function putPattern(pattern: PatternDocument): Operation {
 }
 
 function putMark(id: string): Operation {
-  return { op: 'put', id, type: 'object', bodyJson: MARK_BODY, tags: {}, parents: [] };
+  return putRegardless(id, MARK_BODY);
 }
 
 function unchanged(id: string, version: CommitSeq | undefined): Operation {

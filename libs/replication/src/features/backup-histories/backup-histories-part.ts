@@ -1,9 +1,12 @@
 import { commitSeq, type GroupId } from '#contracts';
 import { rows, type Versioned } from '../../cluster/directory';
 import { META_NAMESPACES } from '../../cluster/documents';
-import { putDocument } from '../../cluster/meta-writer';
+import { putDocument, putRegardless } from '../../cluster/meta-writer';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+
+/** No region has this name. */
+const WITNESS_ID = '~witness';
 
 /** Records that the backup of a region has left its first history. */
 export interface HistoryDocument {
@@ -23,6 +26,11 @@ export interface BackupHistories {
   refreshed(): Promise<void>;
   /** Replaces {@link current}. Rejects with `precondition_failed` if another node has done so first. */
   begin(document: Omit<HistoryDocument, 'clusterId'>): Promise<void>;
+  /**
+   * Writes the id of a process that begins to upload. No node reads it: the command makes the log of the meta group differ from
+   * that of every earlier copy, even if the cluster only writes to other groups.
+   */
+  witness(processId: string): Promise<void>;
 }
 
 /** Stores the history of each region's backup in the meta group, so that all nodes of the region change it together. */
@@ -45,6 +53,12 @@ export function backupHistoriesPart({
         await writer.write({ kind: 'write', ns, operations });
         await writer.refreshed();
       },
+      witness: (processId) =>
+        writer.write({
+          kind: 'write',
+          ns,
+          operations: [putRegardless(WITNESS_ID, JSON.stringify({ process_id: processId }))],
+        }),
     },
     directoryChanged: ({ meta, changes }) => {
       if (changes?.some((batch) => batch.ns === ns) === false) return;
