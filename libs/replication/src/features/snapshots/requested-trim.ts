@@ -86,8 +86,8 @@ export class RequestedTrim {
     // Normally the state has applied everything in the snapshot. After a repair it may be behind, and then only applied
     // entries may be removed.
     const through = Math.min(index, replica.releasable) as LogIndex;
-    if (!this.isInLog(group, through)) return undefined;
     await replica.store.flush();
+    if (!this.isInLog(group, through)) return undefined;
     return { group, through, isSaved: (await backups?.tryToSaveLog(group, through)) ?? true };
   }
 
