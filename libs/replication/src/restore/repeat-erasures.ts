@@ -1,4 +1,4 @@
-import { encodeCommand } from '#codec';
+import { ByteWriter, encodeCommand } from '#codec';
 import {
   type Command,
   type CommandOutcome,
@@ -17,6 +17,8 @@ import {
   readNamespace,
   readOwnership,
   type StateReader,
+  Table,
+  type WriteSet,
 } from '#state-machine';
 import { Directory } from '../cluster/directory';
 import { STEP } from '../features/erasure/erasure-steps';
@@ -32,8 +34,8 @@ export interface RequestedErasure {
 
 export interface RepeatedErasure extends RequestedErasure {
   /**
-   * Only `repeated` has changed anything. `refused`: the cluster had not accepted it. `moving` and `unavailable`: the namespace
-   * is between two groups, or its group was not restored.
+   * Only `repeated` has changed anything. `refused`: another request had used its idempotency key. `moving` and
+   * `unavailable`: the namespace is between two groups, or its group was not restored.
    */
   readonly result: 'repeated' | 'refused' | 'moving' | 'unavailable';
 }
@@ -67,9 +69,12 @@ export function repeatErasures(
     const hasSettings = document?.dropped === false || undefined;
     const outcome =
       command.kind === 'removal'
-        ? apply(store, { ...command, hasSettings }, on.digest)
+        ? apply(store, { ...command, hasSettings }, on.digest).outcome
         : erase(store, command, atMs, on.digest);
-    if (outcome?.kind === 'rejected') return [{ ...request, result: 'refused' }];
+    if (outcome?.kind === 'rejected') {
+      if (outcome.code === 'idempotency_key_reused') return [{ ...request, result: 'refused' }];
+      throw cannotRepeat(command, outcome.detail);
+    }
     // The retry of an earlier request.
     return outcome?.replayed ? [] : [{ ...request, result: 'repeated' }];
   });
@@ -88,22 +93,42 @@ function erase(
   if (namespace === undefined || namespace.removalId !== undefined) return undefined;
   const { number } = namespace;
   // Its own time decides whether an earlier use of its idempotency key has expired.
-  const outcome = apply(store, command, digest, tsMs);
-  if (outcome.kind === 'rejected' && outcome.code === 'rate_limited')
-    throw new Error(`the erasure in ${ns} can't be repeated: ${outcome.detail}`);
+  const { outcome } = apply(store, command, digest, tsMs);
+  let lastEffect: string | undefined;
   for (let next = nextRemoval(store, number); next !== undefined; next = nextRemoval(store, number)) {
     const step: Command = owesAnyRepair(store, number)
       ? { kind: 'expire', limit: STEP.limit, servedOnly: true }
       : { kind: 'erasureStep', ns, id: next.erasure.id, ...STEP, report: { givenUp: [] } };
     const result = apply(store, step, digest);
-    if (result.kind === 'rejected')
-      throw new Error(`the erasure in ${ns} can't be repeated: ${result.detail}`);
+    if (result.outcome.kind === 'rejected') throw cannotRepeat(command, result.outcome.detail);
+    // Steps are deterministic, so one that repeats the previous one would be repeated forever.
+    const effect = effectOf(result.writes, digest);
+    if (effect === lastEffect) throw cannotRepeat(command, 'its steps make no progress');
+    lastEffect = effect;
   }
   return outcome;
 }
 
+function cannotRepeat({ kind, ns }: RequestedErasure['command'], reason: string): Error {
+  const what = kind === 'removal' ? 'removal of' : 'erasure in';
+  return new Error(`the ${what} ${ns} can't be repeated: ${reason}`);
+}
+
+/** A digest of the changed rows, without the counters, which every command changes. */
+function effectOf({ puts, deletes }: WriteSet, digest: Digest): string {
+  const rows = puts.filter(([key]) => key[0] !== Table.counters);
+  const writer = new ByteWriter(1_024);
+  for (const bytes of [...rows.flat(), ...deletes]) writer.sized(bytes);
+  return digest(writer.finish());
+}
+
 /** By default, the command gets the time of the state. */
-function apply(store: StateStore, command: Command, digest: Digest, tsMs?: number): CommandOutcome {
+function apply(
+  store: StateStore,
+  command: Command,
+  digest: Digest,
+  tsMs?: number,
+): { readonly outcome: CommandOutcome; readonly writes: WriteSet } {
   const { appliedIndex, appliedTerm, lastTsMs } = readApplied(store);
   const batch = new ApplyBatch(store, digest);
   const { outcome } = batch.apply(
@@ -111,6 +136,7 @@ function apply(store: StateStore, command: Command, digest: Digest, tsMs?: numbe
     appliedTerm,
     encodeCommand(command, tsMs ?? lastTsMs),
   );
-  store.write(batch.finish());
-  return outcome;
+  const writes = batch.finish();
+  store.write(writes);
+  return { outcome, writes };
 }
