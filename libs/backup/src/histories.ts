@@ -21,7 +21,7 @@ export interface History extends RecordedHistory {
 export async function readHistory(target: BackupTarget, stored: StoredHistory): Promise<History> {
   const intact = await readIntactCheckpoints(target, stored.checkpoints);
   const claimed = stored.claims.map(({ node }) => checkpointKey(stored.root, node));
-  // Without claims, a file of another program can't be told from a corrupt checkpoint.
+  // Without claims, a corrupt checkpoint looks the same as a file of another program.
   const lostCheckpoints = (claimed.length > 0 ? claimed : stored.checkpoints).filter(
     (key) => !intact.has(key),
   );

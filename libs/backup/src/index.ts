@@ -38,7 +38,6 @@ export {
   claimKey,
   claimsPrefix,
   compareHistories,
-  groupPrefix,
   historyAfter,
   historyMarkerKey,
   keyAfterEntry,

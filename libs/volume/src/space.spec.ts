@@ -4,7 +4,10 @@ import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { spaceOf, spaceOfSync } from './space';
 
-const testOnLinux = process.platform === 'linux' ? test : test.skip;
+const testOnLinux = (name: string, run: () => unknown) =>
+  process.platform === 'linux'
+    ? test(name, run as () => void)
+    : test.skip('left out: it needs Linux', () => undefined);
 const real = fs.statfsSync(tmpdir());
 const stats = { type: real.type, blocks: 1_000, bavail: 10, bsize: 256 * real.bsize } as fs.StatsFs;
 

@@ -444,7 +444,7 @@ describe('a requested trim', () => {
     await expect(host.drive(trim(run, record))).rejects.toMatchObject({ code: 'not_ready' });
     expect([floors(), host.alarms]).toEqual([before, []]);
     await host.drive(trim(run, record, true));
-    // A repetition has nothing to delete.
+    // A second trim deletes no entries, so it needs no force.
     await host.drive(trim(run, record));
     expect([floorOf(run), host.alarms]).toEqual([pointOf(record), ['backup_gap']]);
   });
