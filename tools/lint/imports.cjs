@@ -21,7 +21,18 @@ const LAYERS = {
 };
 
 /** The folders of libs/replication/src, from the bottom up. */
-const TIERS = ['protocol', 'disk', 'admission', 'group', 'peers', 'cluster', 'features', 'restore', 'node'];
+const TIERS = [
+  'protocol',
+  'disk',
+  'admission',
+  'group',
+  'jobs',
+  'peers',
+  'cluster',
+  'features',
+  'restore',
+  'node',
+];
 
 /** Tests, and the folders with code that only tests and benchmarks use. */
 const TESTS = '\\.(spec|e2e)\\.ts$|^(apps|libs|sdks)/[^/]+/(.*/|)(testing|test|bench)/';

@@ -1,6 +1,7 @@
 export { TestAuthority, describeTls, type IssuedCertificate } from './test-authority';
 export { propertyRuns } from './property-runs';
 export { SimClock } from './sim-clock';
+export { SimJobs } from './sim-jobs';
 export { SseParser, type SseEvent } from './sse';
 export { checkWatchStream, stateAt, type WatchStream } from './watch-rules';
 export { MemoryChangeSource } from './memory-change-source';

@@ -10,6 +10,7 @@ import type { DamagedGroups } from '../group/damaged-groups';
 import type { Driver } from '../group/driver';
 import type { Replica } from '../group/replica';
 import type { ReplicaHost } from '../group/replica-host';
+import type { Jobs } from '../jobs/jobs';
 import type { PeerService } from '../peers/peer-service';
 import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
 import type { NodeStatus } from '../protocol/node-status';
@@ -36,6 +37,7 @@ export interface NodeContext {
   readonly stores: Omit<StateStores, 'begin'>;
   readonly network: Network;
 
+  readonly jobs: Jobs;
   readonly disk: DiskAccount;
   readonly copySizes: CopySizes;
   readonly stateCopies: StateCopies;

@@ -25,7 +25,7 @@ export interface DirectoryChange {
 
 /**
  * Connects a feature to its node. The node calls its parts in the order of their list (`node/parts.ts`). Calls must be
- * quick: longer work continues in the background, and handles its own errors.
+ * quick: longer work is a job; see `jobs/jobs.ts`.
  */
 export interface NodePart {
   /** No two parts handle the same kind. */
@@ -35,7 +35,7 @@ export interface NodePart {
 
   /** All replicas are open. The node starts to serve once this resolves. */
   begin?(): Promise<void>;
-  /** Starts the work that is due. Called every `housekeepingMs`, also before {@link begin}. */
+  /** Called every `housekeepingMs`, also before {@link begin}. The due jobs start right afterwards. */
   tick?(): void;
   /** The cluster has removed this node. It stops once every part agrees; called again with each tick. */
   mayLeave?(): boolean;

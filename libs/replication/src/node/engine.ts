@@ -25,6 +25,7 @@ import type { Reopenings } from '../features/reopening/reopenings';
 import type { SearchOperations } from '../features/search/search-part';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
 import type { TimeOperations } from '../features/time/time-part';
+import type { Jobs } from '../jobs/jobs';
 import type { Shortage } from '../protocol/disk-reports';
 import type { ReadOptions, ReadResponse, RequestOptions } from '../protocol/reads';
 
@@ -109,6 +110,7 @@ export interface Engine {
   readonly access: AccessDocuments;
   readonly backupHistories: BackupHistories;
   readonly disk: Pick<DiskAccount, 'keptBytes' | 'refusalOfFile'>;
+  readonly jobs: Pick<Jobs, 'add' | 'report'>;
   readonly cluster: ClusterOperations;
   readonly forks: ForkOperations;
   readonly rewinds: RewindsPart['operations'];

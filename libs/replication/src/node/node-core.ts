@@ -40,6 +40,7 @@ import { entryName } from '../group/entry-name';
 import { LostEntriesGuard } from '../group/lost-entries';
 import type { Replica } from '../group/replica';
 import { ReplicaHost } from '../group/replica-host';
+import { Jobs } from '../jobs/jobs';
 import { PeerService } from '../peers/peer-service';
 import { Outbox } from '../peers/raft-frame';
 import { encodeBody } from '../protocol/json-bodies';
@@ -121,11 +122,12 @@ export class NodeCore implements NodePart {
     if (driver.get(META_GROUP)?.leader === NO_MEMBER) void this.book.askAround();
   }
 
-  stop(): void {
+  async stop(): Promise<void> {
     this.context.downloadServer.stop();
     this.sender.stop();
     this.receiver.stop();
     this.context.copySizes.stop();
+    await this.context.jobs.stop();
   }
 
   directoryChanged(): void {
@@ -197,6 +199,7 @@ export class NodeCore implements NodePart {
       holders(group).every((holder) => holder === member);
     return {
       ...base,
+      jobs: this.newJobs(),
       ...this.newDiskAccount(driver),
       ...this.newDownloads(directory),
       admission,
@@ -224,6 +227,16 @@ export class NodeCore implements NodePart {
       onWarning: (what, error) => observer.warning(what, error),
       onFatal,
     };
+  }
+
+  private newJobs(): Jobs {
+    const { clock, log, observer, onFatal } = this.settings;
+    return new Jobs({
+      clock,
+      isDiskLow: () => log.space() === 'low',
+      onWarning: (what, error) => observer.warning(what, error),
+      onFatal,
+    });
   }
 
   private newDamagedGroups(): DamagedGroups {

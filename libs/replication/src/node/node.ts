@@ -26,7 +26,7 @@ import { Shutdown } from './shutdown';
 const FIRST_READ_TIMEOUT_MS = 300_000;
 const LOOK_AGAIN_MS = 1;
 
-/** One node: opens its replicas over one shared log, and gives its parts their ticks. */
+/** One node: opens its replicas over one shared log, and gives its parts and jobs their ticks. */
 export class Node {
   readonly engine: Engine;
   readonly admin: ClusterAdmin;
@@ -204,6 +204,7 @@ export class Node {
           if (!(error instanceof StateCorruption)) throw error;
         }
       }
+      this.context.jobs.tick();
       for (const replica of this.context.driver.all()) void this.confirm(replica);
       if (this.isRemoved) this.leave();
     });

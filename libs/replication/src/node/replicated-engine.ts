@@ -21,6 +21,7 @@ export function replicatedEngine(
     instance: instanceOf(identity),
     queues: context.admission,
     disk: context.disk,
+    jobs: context.jobs,
     pools: operations.pools,
     search: operations.search,
     cluster: admin,
