@@ -1,5 +1,16 @@
-import { StateError } from '#contracts';
+import { type CommandOutcome, StateError } from '#contracts';
 import type { ProposeOutcome } from '#raft';
+
+type Rejection = Extract<CommandOutcome, { kind: 'rejected' }>;
+
+/** Returns the outcome of a command or a read, or throws its rejection as an error. */
+export function unlessRejected<Outcome extends { readonly kind: string }>(
+  outcome: Outcome,
+): Exclude<Outcome, { kind: 'rejected' }> {
+  if (outcome.kind !== 'rejected') return outcome as Exclude<Outcome, { kind: 'rejected' }>;
+  const { code, detail, extras } = outcome as Outcome & Rejection;
+  throw new StateError(code, detail, extras);
+}
 
 export function overloaded(): StateError {
   return new StateError(

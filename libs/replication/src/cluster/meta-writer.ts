@@ -1,5 +1,5 @@
-import { type CommitSeq, META_GROUP, type PutOperation, StateError, type WriteCommand } from '#contracts';
-import { noLeader } from '../errors';
+import { type CommitSeq, META_GROUP, type PutOperation, type WriteCommand } from '#contracts';
+import { noLeader, unlessRejected } from '../errors';
 import { DEFAULT_GROUP } from '../group/default-group';
 import type { Driver } from '../group/driver';
 import { whileLeaderless } from '../group/leader-patience';
@@ -143,7 +143,7 @@ export class MetaWriter {
     const outcome = await whileLeaderless(this.clock, this.patienceMs, () =>
       this.forwarding.submit(META_GROUP, command, TIMEOUT_MS),
     );
-    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    unlessRejected(outcome);
   }
 }
 

@@ -4,6 +4,7 @@ import { isMoved } from '../../errors';
 import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
 import { pauseAfter } from '../../group/step-pace';
+import { submitStep } from '../../jobs/steps';
 import type { Clock } from '../../ports';
 import { REWRITING_LEVEL } from '../../protocol/levels';
 
@@ -15,7 +16,6 @@ export interface ErasureStepsOptions {
 }
 
 export const STEP = { limit: 256, limitBytes: 1_048_576 } as const;
-const STEP_TIMEOUT_MS = 10_000;
 const STEPS_AT_ONCE = 32;
 
 /** Proposes the commands of erasures in the groups that this node leads. */
@@ -62,9 +62,7 @@ export class ErasureSteps {
   }
 
   async propose(replica: Replica, command: Command): Promise<void> {
-    const { clock } = this.options;
-    if (this.leads(replica))
-      await replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + STEP_TIMEOUT_MS });
+    if (this.leads(replica)) await submitStep(this.options.clock, replica, { command });
   }
 }
 

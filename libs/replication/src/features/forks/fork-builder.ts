@@ -21,6 +21,7 @@ import { type DefaultSettings, inheritedSettings } from './inherited-settings';
 import { PastReads } from './past-reads';
 import { refuseLeavingPin } from './pinned-data';
 import type { Router } from '../../cluster/router';
+import { unlessRejected } from '../../errors';
 
 export interface ForksOptions extends DefaultSettings, ExpiringDataOptions {
   readonly router: Pick<Router, 'commandLevel' | 'read' | 'write'>;
@@ -174,8 +175,7 @@ export class ForkBuilder {
     const outcome = await retried(() =>
       this.options.router.write({ kind: 'fork', ns, step, entries }, this.timeout),
     );
-    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
-    return outcome.results;
+    return unlessRejected(outcome).results;
   }
 
   private refuseOverQuota(ns: string, copied: CopiedTotals): void {

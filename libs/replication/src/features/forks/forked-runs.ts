@@ -1,12 +1,6 @@
-import {
-  type ObjectVersion,
-  RUN_IDS,
-  RUN_TYPES,
-  RUNS_LEVEL,
-  StateError,
-  UNFINISHED_STATUSES,
-} from '#contracts';
+import { type ObjectVersion, RUN_IDS, RUN_TYPES, RUNS_LEVEL, UNFINISHED_STATUSES } from '#contracts';
 import type { Router } from '../../cluster/router';
+import { unlessRejected } from '../../errors';
 import type { StepTimeout } from './fork-operations';
 import { PastReads } from './past-reads';
 
@@ -23,8 +17,7 @@ export async function alignForkedRuns(
   const align = async (matches: readonly ObjectVersion[]): Promise<void> => {
     for (let ids = matches.map(({ id }) => id.slice(RUN_IDS.run.length)); ids.length > 0;) {
       const outcome = await router.write({ kind: 'runs', ns, action: { type: 'align', ids } }, timeout);
-      if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail);
-      ids = ids.slice(outcome.results.length);
+      ids = ids.slice(unlessRejected(outcome).results.length);
     }
   };
   for (const status of UNFINISHED_STATUSES) {

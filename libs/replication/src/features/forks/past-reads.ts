@@ -4,12 +4,12 @@ import {
   type PastMoment,
   type ReadOutcome,
   type ReadRequest,
-  StateError,
   type StreamPage,
   type Timeline,
 } from '#contracts';
 import { idOfObject, NO_OBJECT } from '#state-machine';
 import type { Router } from '../../cluster/router';
+import { unlessRejected } from '../../errors';
 
 /** The JSON of an object on both sides of a comparison; empty where it doesn't exist. */
 export interface Difference {
@@ -53,8 +53,7 @@ export class PastReads {
     request: ReadRequest,
     kind: Kind,
   ): Promise<Extract<ReadOutcome, { kind: Kind }>> {
-    const { outcome } = await this.router.read(request, this.options);
-    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    const outcome = unlessRejected((await this.router.read(request, this.options)).outcome);
     if (outcome.kind !== kind) throw new Error(`expected ${kind} from the engine, got ${outcome.kind}`);
     return outcome as Extract<ReadOutcome, { kind: Kind }>;
   }

@@ -4,12 +4,11 @@ import { isNoRoom } from '../../disk/no-room';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs } from '../../group/replica-jobs';
 import { pauseAfter } from '../../group/step-pace';
+import { submitStep } from '../../jobs/steps';
 import type { LogCopies } from '../reservations/log-copies';
 import type { Reviews } from '../reviews/reviews';
 import { FieldIndexing, type IndexStep, ROUND_NAMESPACES } from './field-indexing';
 import { IndexRoom } from './index-room';
-
-const STEP_TIMEOUT_MS = 10_000;
 
 /** Builds and removes the field indexes of the groups that this node leads, in rounds of bounded work. */
 export function indexesPart(
@@ -54,11 +53,7 @@ async function takeRound(
     const copiedBytes = command.kind === 'build' ? await room.reserveFor(command) : undefined;
     const startMs = clock.monotonicMs();
     const from = replica.applied;
-    const outcome = await replica.proposals.submit({
-      command,
-      copiedBytes,
-      deadlineMs: startMs + STEP_TIMEOUT_MS,
-    });
+    const outcome = await submitStep(clock, replica, { command, copiedBytes });
     if (outcome.kind === 'rejected') waiting.add(command.ns);
     room.releaseIfBuilt(command.ns);
     const step = { tookMs: clock.monotonicMs() - startMs, others: replica.applied - from - round.length };

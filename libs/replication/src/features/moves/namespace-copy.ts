@@ -4,12 +4,12 @@ import {
   type GroupId,
   type MemberId,
   type RowPlace,
-  StateError,
   type Term,
 } from '#contracts';
 import { firstRowFrom, isIndependentPage, readBack, readNamespace, type StateReader } from '#state-machine';
-import { moved } from '../../errors';
+import { moved, unlessRejected } from '../../errors';
 import type { Replica } from '../../group/replica';
+import { submitStep } from '../../jobs/steps';
 import { DOWNLOADS_LEVEL } from '../../protocol/levels';
 import { PageImports } from './page-imports';
 import { RowClient, type RowClientOptions } from './row-client';
@@ -35,7 +35,6 @@ export interface CopyJob {
   readonly isWanted: () => boolean;
 }
 
-const STEP_TIMEOUT_MS = 10_000;
 /**
  * Rounds of touched rows continue until so few are left that the freeze is short, or up to the maximum number of
  * rounds.
@@ -108,10 +107,7 @@ export class NamespaceCopy {
     const { clock } = this.options;
     const { target, timeMs } = this.job;
     this.refuseEnded();
-    const deadlineMs = clock.monotonicMs() + STEP_TIMEOUT_MS;
-    const outcome = await target.proposals.submit({ command, deadlineMs, minTimeMs: timeMs });
-    if (outcome.kind === 'done') return outcome;
-    throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    return unlessRejected(await submitStep(clock, target, { command, minTimeMs: timeMs }));
   }
 
   /** Throws if the move was cancelled, or the term of the copy is over. */

@@ -1,11 +1,13 @@
-import { type Command, type CommandOutcome, type GroupId, logIndex, StateError } from '#contracts';
+import { type Command, type GroupId, logIndex, StateError } from '#contracts';
 import { hasDraft, mayBeForgotten, readNamespace, wasWritten } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
 import { confinedToPin, withGroup, withoutGroup, withScrubbing } from '../../cluster/earlier-groups';
 import { acceptsNamespaces, cannotErase, wasRetired } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
+import { unlessRejected } from '../../errors';
 import type { Replica } from '../../group/replica';
+import { submitStep } from '../../jobs/steps';
 import type { Arrivals } from './arrivals';
 import { dropRows } from './namespace-copy';
 import { cancelledAt, type OldGroup } from './old-group';
@@ -15,8 +17,6 @@ export interface NamespaceMoverOptions extends NodeContext {
   readonly arrivals: Arrivals;
   readonly oldGroup: OldGroup;
 }
-
-const STEP_TIMEOUT_MS = 10_000;
 
 /**
  * Moves namespaces to the groups in their documents. The leader of the new group carries out the move:
@@ -158,7 +158,8 @@ export class NamespaceMover {
       return this.options.writer.writeNamespace({ ...withGroup(document, group), cleared: undefined });
     // A removal has left its rows as a draft. They must be gone before the files are rewritten.
     if (hasDraft(store, ns)) return;
-    const propose = (command: Command) => this.propose(replica, command);
+    const propose = async (command: Command) =>
+      unlessRejected(await submitStep(this.options.clock, replica, { command }));
     if (state !== undefined) await dropRows({ store, propose }, ns);
     await this.write({
       ...document,
@@ -203,16 +204,4 @@ export class NamespaceMover {
   private write(document: Versioned<NamespaceDocument>): Promise<void> {
     return this.options.writer.writeNamespace(withScrubbing(document, this.options.directory));
   }
-
-  private async propose({ proposals }: Replica, command: Command): Promise<Done> {
-    const deadlineMs = this.options.clock.monotonicMs() + STEP_TIMEOUT_MS;
-    return refuseRejected(await proposals.submit({ command, deadlineMs }));
-  }
-}
-
-type Done = Extract<CommandOutcome, { kind: 'done' }>;
-
-function refuseRejected(outcome: CommandOutcome): Done {
-  if (outcome.kind === 'done') return outcome;
-  throw new StateError(outcome.code, outcome.detail, outcome.extras);
 }

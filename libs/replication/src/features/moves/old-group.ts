@@ -2,9 +2,10 @@ import { commitSeq, type CommitSeq, type OwnershipState, StateError } from '#con
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
+import { unlessRejected } from '../../errors';
+import { STEP_TIMEOUT_MS } from '../../jobs/steps';
 import { LIVE_MOVES_LEVEL } from '../../protocol/levels';
 
-const STEP_TIMEOUT_MS = 10_000;
 export const NO_FLOOR = commitSeq(0);
 
 /** The steps of a move in the log of the group that the namespace leaves. Any node can take them. */
@@ -61,8 +62,7 @@ export class OldGroup {
   ): Promise<CommitSeq> {
     const command = { kind: 'ownership', ns, generation, state, seqFloor: NO_FLOOR } as const;
     const outcome = await this.context.forwarding.submit(group, command, STEP_TIMEOUT_MS);
-    if (outcome.kind === 'done') return outcome.commitSeq;
-    throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    return unlessRejected(outcome).commitSeq;
   }
 }
 

@@ -1,20 +1,14 @@
-import {
-  type CommandOutcome,
-  commitSeq,
-  type CommitSeq,
-  type GroupId,
-  type OwnershipCommand,
-  StateError,
-} from '#contracts';
+import { commitSeq, type CommitSeq, type GroupId, type OwnershipCommand } from '#contracts';
 import { forgottenNamePages, namespacesAfter, readNamespace } from '#state-machine';
 import type { HomeChange } from '../../cluster/documents';
 import { acceptsNamespaces } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { StoredPattern } from '../../cluster/patterns';
-import { moved } from '../../errors';
+import { moved, unlessRejected } from '../../errors';
 import { homeRuleRow } from '../../group/home-rules';
 import { patternOf } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
+import { STEP_TIMEOUT_MS } from '../../jobs/steps';
 
 export type HomeChangesOptions = Pick<
   NodeContext,
@@ -23,7 +17,6 @@ export type HomeChangesOptions = Pick<
 
 type Row = Pick<OwnershipCommand, 'ns' | 'state' | 'generation'> & { readonly seqFloor?: CommitSeq };
 
-const STEP_TIMEOUT_MS = 10_000;
 const NAMES_PER_STEP = 100;
 
 /**
@@ -120,11 +113,10 @@ export class HomeChanges {
       const names = page.filter((name) => name.commitSeq > afterSeq);
       if (names.length === 0) continue;
       const command = { kind: 'forgottenNames', ns: patternOf(prefix), names } as const;
-      refuseRejected(
-        await Promise.all(
-          others.map((home) => this.options.forwarding.submit(home, command, STEP_TIMEOUT_MS)),
-        ),
+      const outcomes = await Promise.all(
+        others.map((home) => this.options.forwarding.submit(home, command, STEP_TIMEOUT_MS)),
       );
+      outcomes.forEach(unlessRejected);
     }
   }
 
@@ -157,7 +149,7 @@ export class HomeChanges {
           }),
         ),
       );
-      refuseRejected(outcomes);
+      outcomes.forEach(unlessRejected);
     }
   }
 
@@ -180,11 +172,6 @@ export class HomeChanges {
       .filter(({ role }) => role === 'leader');
     return groups.every((group) => leaders.some((leader) => leader.group === group));
   }
-}
-
-function refuseRejected(outcomes: readonly CommandOutcome[]): void {
-  const rejection = outcomes.find((outcome) => outcome.kind === 'rejected');
-  if (rejection !== undefined) throw new StateError(rejection.code, rejection.detail);
 }
 
 /** Yields pages of the names with a prefix that have rows in a group. */

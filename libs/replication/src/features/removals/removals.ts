@@ -11,7 +11,7 @@ import { parseStored } from '../../cluster/documents';
 import { earlierGroups, joinGivenUp } from '../../cluster/earlier-groups';
 import { refuseLostName } from '../../cluster/lost-names';
 import type { NodeContext } from '../../cluster/node-context';
-import { isMoved, noLeader } from '../../errors';
+import { isMoved, noLeader, unlessRejected } from '../../errors';
 import { refuseUnsupported } from '../../group/command-rules';
 import { isLeaderless } from '../../group/leader-patience';
 import type { Replica } from '../../group/replica';
@@ -53,8 +53,7 @@ export class Removals implements RemovalOperations {
     const hasSettings = directory.namespaces.get(ns)?.dropped === false || undefined;
     const command = { kind: 'removal', ns, provenance, hasSettings } as const;
     refuseUnsupported(command, directory.commandLevel);
-    const outcome = await this.inGroupOf(ns, (group) => forwarding.submit(group, command, TIMEOUT_MS));
-    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    unlessRejected(await this.inGroupOf(ns, (group) => forwarding.submit(group, command, TIMEOUT_MS)));
     const removal = await this.get(ns);
     if (removal === undefined) throw new Error('a removal has ended without a receipt');
     return removal;
@@ -117,8 +116,7 @@ export class Removals implements RemovalOperations {
       this.context.forwarding.submit(group, command, TIMEOUT_MS),
     );
     // An origin that is being removed refuses with `conflict`, and has no links.
-    if (outcome.kind === 'rejected' && outcome.code !== 'conflict')
-      throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    if (outcome.kind === 'rejected' && outcome.code !== 'conflict') unlessRejected(outcome);
   }
 
   /** A removal leaves backups as they are, so the later pin of a pattern must still find these groups. */

@@ -1,9 +1,9 @@
-import { commitSeq, type CommitSeq, type GroupId, META_GROUP, StateError } from '#contracts';
+import { commitSeq, type CommitSeq, type GroupId, META_GROUP } from '#contracts';
 import { forgottenName, forgottenPositions, readApplied } from '#state-machine';
 import type { NodeDocument } from '../../cluster/documents';
 import type { Directory, Versioned } from '../../cluster/directory';
 import type { NodeContext } from '../../cluster/node-context';
-import { noLeader } from '../../errors';
+import { noLeader, unlessRejected } from '../../errors';
 import { refuseUnsupported } from '../../group/command-rules';
 import type { ReplicaStatus } from '../../protocol/node-status';
 
@@ -69,8 +69,7 @@ export class PositionFloor {
     const entries = names.map((name) => forgottenName(name, floor));
     const command = { kind: 'forgottenNames', ns: LAST_SKIP, names: entries } as const;
     refuseUnsupported(command, directory.commandLevel);
-    const outcome = await forwarding.submit(META_GROUP, command, TIMEOUT_MS);
-    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    unlessRejected(await forwarding.submit(META_GROUP, command, TIMEOUT_MS));
   }
 }
 

@@ -10,6 +10,7 @@ import { acceptsNamespaces, isGivenUp } from '../../cluster/groups-in-use';
 import { knownToAll } from '../../cluster/known-to-all';
 import { groupsOfPlacement } from '../../cluster/namespace-placement';
 import type { NodeContext } from '../../cluster/node-context';
+import { unlessRejected } from '../../errors';
 import { homeAmong } from '../../group/home-rules';
 import { isPattern, prefixOf } from '../../group/prefix-map';
 import { cancelledAt, NO_FLOOR } from '../moves/old-group';
@@ -37,7 +38,7 @@ export interface Reopening {
 
 /** A request begins no further step after this time, so that it ends before its client gives up. */
 const REQUEST_MS = 8_000;
-const STEP_TIMEOUT_MS = 5_000;
+const OWNERSHIP_TIMEOUT_MS = 5_000;
 const LOOK_AGAIN_MS = 50;
 const NAMES_PER_STEP = 100;
 
@@ -185,14 +186,13 @@ export class Reopenings {
     const target = groups.includes(home) ? home : homeAmong(groups, ns);
     const generation = document.generation + 1;
     for (const state of ['loading', 'owned'] as const) {
-      const outcome = await this.setOwnership(target, { ns, generation, state, seqFloor: positions.floor });
-      if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+      unlessRejected(await this.setOwnership(target, { ns, generation, state, seqFloor: positions.floor }));
     }
     return target;
   }
 
   private setOwnership(group: GroupId, row: Omit<OwnershipCommand, 'kind'>): Promise<CommandOutcome> {
-    return this.context.forwarding.submit(group, { kind: 'ownership', ...row }, STEP_TIMEOUT_MS);
+    return this.context.forwarding.submit(group, { kind: 'ownership', ...row }, OWNERSHIP_TIMEOUT_MS);
   }
 
   /** Returns the groups in the placement of a namespace or a pattern that it may enter now. */

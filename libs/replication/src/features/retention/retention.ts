@@ -3,6 +3,7 @@ import { nextExpiryMs, oldestCommit } from '#state-machine';
 import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs, type ReplicaJobsOptions } from '../../group/replica-jobs';
+import { submitStep } from '../../jobs/steps';
 import type { Clock } from '../../ports';
 import { ExpiryAlarm } from './expiry-alarm';
 import type { HistoryTrimming } from './history-trimming';
@@ -20,7 +21,6 @@ export interface RetentionOptions extends ReplicaJobsOptions {
 
 /** Maximum number of objects or history rows that one command removes, so that applying it never blocks for long. */
 const ROWS_PER_COMMAND = 256;
-const PROPOSAL_TIMEOUT_MS = 10_000;
 /** A log that is ahead of the clock records its time this often, because the next leader continues from that time. */
 const UNRECORDED_MS = 5_000;
 
@@ -55,9 +55,8 @@ export class Retention {
     while (this.leads(replica)) {
       const command = this.due(replica) ?? trimming.due(replica);
       if (command === undefined) return this.alarmOf(replica).setToNextExpiry();
-      const deadlineMs = clock.monotonicMs() + PROPOSAL_TIMEOUT_MS;
       // A command that is rejected now, for example while a namespace starts to move, may succeed at the next tick.
-      if ((await replica.proposals.submit({ command, deadlineMs })).kind === 'rejected') return;
+      if ((await submitStep(clock, replica, { command })).kind === 'rejected') return;
     }
   }
 

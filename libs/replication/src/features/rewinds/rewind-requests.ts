@@ -9,6 +9,7 @@ import {
   StateError,
 } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
+import { unlessRejected } from '../../errors';
 import { refuseUnsupported } from '../../group/command-rules';
 import type { RequestOptions } from '../../protocol/reads';
 import { randomId } from '../forks/fork-keys';
@@ -49,7 +50,7 @@ export class RewindRequests {
     const send = (command: RewindCommand): Promise<CommandOutcome> =>
       this.retried(untilMs, async () => {
         const outcome = await router.write(command, options);
-        if (outcome.kind === 'rejected' && outcome.code === 'not_ready') throw errorOf(outcome);
+        if (outcome.kind === 'rejected' && outcome.code === 'not_ready') unlessRejected(outcome);
         return outcome;
       });
 
@@ -64,8 +65,7 @@ export class RewindRequests {
       outcome = await send(lookup).catch((error: unknown) => {
         throw error instanceof StateError ? outcomeUnknown() : error;
       });
-    if (outcome.kind === 'rejected') throw errorOf(outcome);
-    const rewound = rewoundOf(outcome, false);
+    const rewound = rewoundOf(unlessRejected(outcome), false);
     if (!rewound) throw outcomeUnknown();
     return rewound;
   }
@@ -93,10 +93,6 @@ export class RewindRequests {
 function rewoundOf(outcome: CommandOutcome, isReplayed: boolean): Rewound | undefined {
   if (outcome.kind !== 'done' || outcome.results[0]?.kind !== 'rewound') return undefined;
   return { report: outcome.results[0].report, commitSeq: outcome.commitSeq, isReplayed };
-}
-
-function errorOf({ code, detail, extras }: Extract<CommandOutcome, { kind: 'rejected' }>): StateError {
-  return new StateError(code, detail, extras);
 }
 
 function outcomeUnknown(): StateError {

@@ -5,6 +5,7 @@ import type { NodeContext } from '../../cluster/node-context';
 import { isNoRoom } from '../../disk/no-room';
 import { moved } from '../../errors';
 import type { Replica } from '../../group/replica';
+import { STEP_TIMEOUT_MS } from '../../jobs/steps';
 import { exceededResource, quotaExceeded } from '../quotas/quota';
 import type { LogCopies } from '../reservations/log-copies';
 
@@ -13,7 +14,6 @@ export interface RewindStepsOptions extends Pick<NodeContext, 'driver' | 'clock'
   readonly quotaOf: (ns: string) => Quota;
 }
 
-const STEP_TIMEOUT_MS = 10_000;
 /** New versions also need index rows, and room for compactions. */
 const ROOM_FACTOR = 2;
 

@@ -8,7 +8,7 @@ import {
 } from '#contracts';
 import { type Digest, openDump } from '#state-machine';
 import type { Routing } from '../../cluster/routing';
-import { moved } from '../../errors';
+import { moved, unlessRejected } from '../../errors';
 import type { DamagedGroups } from '../../group/damaged-groups';
 import type { Driver } from '../../group/driver';
 import { whileLeaderless } from '../../group/leader-patience';
@@ -234,8 +234,7 @@ export class SnapshotService implements SnapshotOperations {
   }
 
   private async name(group: GroupId, command: SnapshotCommand): Promise<void> {
-    const outcome = await this.options.forwarding.submit(group, command, PROPOSAL_TIMEOUT_MS);
-    if (outcome.kind === 'rejected') throw new StateError(outcome.code, outcome.detail, outcome.extras);
+    unlessRejected(await this.options.forwarding.submit(group, command, PROPOSAL_TIMEOUT_MS));
   }
 
   private held(replica: Replica): HeldGroup {
