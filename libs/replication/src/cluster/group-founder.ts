@@ -3,7 +3,11 @@ import { BOOTSTRAP_TERM } from '../group/bootstrap';
 import type { Driver } from '../group/driver';
 import type { Clock } from '../ports';
 import type { ReplicaHost } from '../group/replica-host';
+import type { Jobs } from '../jobs/jobs';
+import type { ScheduledJob } from '../jobs/scheduled-job';
+import { keyOfGroup } from '../jobs/subjects';
 import type { Directory } from './directory';
+import type { GroupDocument } from './documents';
 import { cannotBegin } from './groups-in-use';
 import type { MetaWriter } from './meta-writer';
 
@@ -16,7 +20,7 @@ export interface GroupFounderOptions {
   readonly mayHold: (group: GroupId) => boolean;
   readonly writer: Pick<MetaWriter, 'writeGroup'>;
   readonly clock: Clock;
-  readonly onFatal: (error: Error) => void;
+  readonly jobs: Jobs;
 }
 
 const READ_TIMEOUT_MS = 5_000;
@@ -28,33 +32,43 @@ const READ_TIMEOUT_MS = 5_000;
  * that comes too late joins as an empty member and gets its state from the leader.
  */
 export class GroupFounder {
-  private readonly busy = new Set<GroupId>();
+  private readonly job: ScheduledJob<GroupId>;
 
-  constructor(private readonly options: GroupFounderOptions) {}
+  constructor(private readonly options: GroupFounderOptions) {
+    const { jobs, driver } = options;
+    this.job = jobs.add({
+      name: 'group_founding',
+      subjects: () => this.forming().map(({ group }) => group),
+      keyOf: keyOfGroup,
+      isDue: (group) => driver.get(group)?.isReadyLeader ?? this.isFounder(group),
+      work: (_, group) => (driver.get(group) === undefined ? this.begin(group) : this.formed(group)),
+      // The replica may be half open.
+      isFatal: (error) => !(error instanceof StateError),
+    });
+  }
 
+  /** Starts the due work without waiting for the jobs' next tick. */
   tick(): void {
-    const { directory, driver, member } = this.options;
-    for (const document of directory.groups.values()) {
-      const { group, forming, founders } = document;
-      if (!forming || !this.options.mayHold(group) || cannotBegin(document, directory.nodes)) continue;
+    const { driver, member } = this.options;
+    this.job.tick();
+    for (const { group, founders } of this.forming()) {
       const replica = driver.get(group);
-      if (replica?.isReadyLeader === true) this.run(group, () => this.formed(group));
-      else if (replica === undefined && founders.includes(member)) this.run(group, () => this.begin(group));
       // One member stands for election at once instead of waiting for the election timeout. Only in the first term:
       // later, its log may be too old to win, and it would interrupt the elections of the others.
-      else if (founders[0] === member && replica?.status().term === BOOTSTRAP_TERM) replica.campaign();
+      if (founders[0] === member && replica?.status().term === BOOTSTRAP_TERM) replica.campaign();
     }
   }
 
-  private run(group: GroupId, work: () => Promise<void>): void {
-    if (this.busy.has(group)) return;
-    this.busy.add(group);
-    void work()
-      .catch((error: unknown) => {
-        // The meta group has no leader now; the next step tries again.
-        if (!(error instanceof StateError)) this.options.onFatal(error as Error);
-      })
-      .finally(() => this.busy.delete(group));
+  private forming(): readonly GroupDocument[] {
+    const { directory, mayHold } = this.options;
+    return [...directory.groups.values()].filter(
+      (document) => document.forming && mayHold(document.group) && !cannotBegin(document, directory.nodes),
+    );
+  }
+
+  private isFounder(group: GroupId): boolean {
+    const { directory, member } = this.options;
+    return directory.groups.get(group)?.founders.includes(member) === true;
   }
 
   private async begin(group: GroupId): Promise<void> {
