@@ -13,12 +13,7 @@ export function diskReliefPart(context: NodeContext): DiskReliefPart {
   const reopening = new StateReopening(context);
   return {
     partialCopies,
-    tick: () => {
-      partialCopies.tick();
-      reopening.tick();
-    },
-    stop: async () => {
-      await Promise.all([partialCopies.stop(), reopening.stop()]);
-    },
+    tick: () => reopening.tick(),
+    stop: () => reopening.stop(),
   };
 }

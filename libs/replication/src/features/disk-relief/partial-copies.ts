@@ -16,10 +16,15 @@ const REASON = 'the disk was full, and the state only had the incomplete copy of
  * the move: the group is ended, and the move starts again with a new one.
  */
 export class PartialCopies {
-  private running: Promise<void> | undefined;
-  private isStopped = false;
-
-  constructor(private readonly context: NodeContext) {}
+  constructor(private readonly context: NodeContext) {
+    context.jobs.add({
+      name: 'partial_copy_deletion',
+      isDue: () => context.isOpened() && this.isDiskFull,
+      work: () => this.deleteOne(),
+      freesSpace: true,
+      delaysStop: true,
+    });
+  }
 
   /** Runs before any state is opened, because opening one needs room. */
   async deleteAtStart(): Promise<void> {
@@ -30,23 +35,14 @@ export class PartialCopies {
       if (await this.inspect(group, (state) => this.isPartialCopy(group, state))) await this.delete(group);
   }
 
-  tick(): void {
-    const { driver, building, log, isOpened, onWarning } = this.context;
-    if (this.running !== undefined || this.isStopped || !isOpened() || !this.isDiskFull) return;
+  private async deleteOne(): Promise<void> {
+    const { driver, building, log } = this.context;
     const { lowWaterBytes } = log.stats();
     const replica = [...driver.all()].find(
       ({ group, store }) =>
         !building.has(group) && store.bytes() >= lowWaterBytes && this.isPartialCopy(group, store),
     );
-    if (replica === undefined) return;
-    this.running = this.delete(replica.group)
-      .catch((error: unknown) => onWarning('deleting an incomplete copy failed', error as Error))
-      .finally(() => (this.running = undefined));
-  }
-
-  async stop(): Promise<void> {
-    this.isStopped = true;
-    await this.running;
+    if (replica !== undefined) await this.delete(replica.group);
   }
 
   /** Writes stop at the low-water mark, so far below it other data has filled the disk. */
