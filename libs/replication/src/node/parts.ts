@@ -8,7 +8,8 @@ import {
 import { balancePart } from '../features/balance/balance-part';
 import { type ChangesPart, changesPart } from '../features/changes/changes-part';
 import { claimsPart, type ClaimsPart } from '../features/claims/claims-part';
-import { type DiskReliefPart, diskReliefPart } from '../features/disk-relief/disk-relief-part';
+import { PartialCopies } from '../features/disk-relief/partial-copies';
+import { StateReopening } from '../features/disk-relief/state-reopening';
 import { type ErasurePart, erasurePart } from '../features/erasure/erasure-part';
 import { fairnessPart } from '../features/fairness/fairness-part';
 import { type ForksPart, forksPart } from '../features/forks/forks-part';
@@ -58,7 +59,7 @@ export interface Features {
     readonly runs: RunMetricsPart['operations'];
     readonly shortagesOf: ReservationsPart['shortagesOf'];
     readonly startErasureRound: ErasurePart['startRound'];
-    readonly partialCopies: DiskReliefPart['partialCopies'];
+    readonly partialCopies: Pick<PartialCopies, 'deleteAtStart'>;
     readonly damage: RepairPart['damage'];
   };
 }
@@ -85,7 +86,8 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const rewinds = rewindsPart(context, settings, namespaces.operations, reservations.copies);
   const regions = regionsPart(context, settings);
   const erasure = erasurePart(context, settings, snapshots, removals.end);
-  const diskRelief = diskReliefPart(context);
+  const partialCopies = new PartialCopies(context);
+  new StateReopening(context);
   const repair = repairPart(context, settings, snapshots.operations);
   const forMoves = { namespaces: namespaces.operations, snapshots: snapshots.operations };
   return {
@@ -121,7 +123,6 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       erasure,
       removals,
       healthPart(context, { ...settings, electionTimeoutMs: electionTimeoutMs(settings) }),
-      diskRelief,
       repair,
     ],
     operations: {
@@ -142,7 +143,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       runs: runMetrics.operations,
       shortagesOf: reservations.shortagesOf,
       startErasureRound: erasure.startRound,
-      partialCopies: diskRelief.partialCopies,
+      partialCopies,
       damage: repair.damage,
     },
   };

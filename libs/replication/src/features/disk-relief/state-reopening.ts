@@ -1,6 +1,7 @@
 import type { GroupId } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import { UncertainInstall } from '../../group/uncertain-install';
+import { keyOfGroup } from '../../jobs/subjects';
 import { StateDiskFull } from '../../ports';
 
 /** With less free space the state may not open again, whereas a stuck one still serves reads. */
@@ -15,32 +16,32 @@ const PAUSE_MS = { ok: 1_000, low: 15_000 };
 export class StateReopening {
   private readonly closed = new Set<GroupId>();
   private readonly triedMs = new Map<GroupId, number>();
-  private running: Promise<void> | undefined;
-  private isStopped = false;
 
-  constructor(private readonly context: NodeContext) {}
-
-  tick(): void {
-    const { stores, driver, damaged, building, log, clock, isOpened, onFatal, onWarning } = this.context;
-    if (this.running !== undefined || this.isStopped || !isOpened() || driver.isDiskHung) return;
-    const isDue = (group: GroupId): boolean =>
-      driver.get(group) !== undefined &&
-      !damaged.has(group) &&
-      !building.has(group) &&
-      clock.monotonicMs() >= (this.triedMs.get(group) ?? -Infinity) + PAUSE_MS[log.space()];
-    const [group = stores.stuckGroups?.().find(isDue)] = this.closed;
-    if (group === undefined || log.stats().freeBytes < LEAST_FREE_BYTES) return;
-    this.running = this.reopen(group)
-      .catch((error: unknown) => {
-        if (error instanceof UncertainInstall) onFatal(error);
-        else onWarning(`group ${group} did not resume after a full disk; retrying`, error as Error);
-      })
-      .finally(() => (this.running = undefined));
+  constructor(private readonly context: NodeContext) {
+    const { jobs, driver, log, isOpened } = context;
+    jobs.add({
+      name: 'state_reopening',
+      subjects: () => this.nextGroups().slice(0, 1),
+      keyOf: keyOfGroup,
+      isDue: () => isOpened() && !driver.isDiskHung && log.stats().freeBytes >= LEAST_FREE_BYTES,
+      work: (_, group) => this.reopen(group),
+      freesSpace: true,
+      delaysStop: true,
+      isFatal: (error) => error instanceof UncertainInstall,
+    });
   }
 
-  async stop(): Promise<void> {
-    this.isStopped = true;
-    await this.running;
+  /** No other state is closed until a closed one is open again. */
+  private nextGroups(): readonly GroupId[] {
+    const { stores, driver, damaged, building, log, clock } = this.context;
+    if (this.closed.size > 0) return [...this.closed];
+    return (stores.stuckGroups?.() ?? []).filter(
+      (group) =>
+        driver.get(group) !== undefined &&
+        !damaged.has(group) &&
+        !building.has(group) &&
+        clock.monotonicMs() >= (this.triedMs.get(group) ?? -Infinity) + PAUSE_MS[log.space()],
+    );
   }
 
   private async reopen(group: GroupId): Promise<void> {
