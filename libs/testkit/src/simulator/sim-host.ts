@@ -546,7 +546,7 @@ export class SimHost {
 
 /** A stop or a fault of the disk may end the work on a snapshot at any time. */
 const isFaultOfSnapshot = (what: string, { message }: Error): boolean =>
-  /snapshot|erasing/.test(what) && /: simulated$|node is stopping|no usable state/.test(message);
+  /snapshot|erasure_files/.test(what) && /: simulated$|node is stopping|no usable state/.test(message);
 
 const otherDigest = (bytes: Uint8Array): string => [...sha256(bytes)].reverse().join('');
 

@@ -12,12 +12,12 @@ import type { Removal } from '../snapshots/part-rewrite';
 import type { Directory } from '../../cluster/directory';
 import type { Scrubbing } from '../../cluster/documents';
 import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-status';
-import { isNoRoom } from '../../disk/no-room';
-import { isMoved } from '../../errors';
 import type { LogStore } from '../../ports';
 import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
 import { begunScrubbings, isScrubbedIn, type NamedScrubbing } from '../../cluster/earlier-groups';
+import type { Jobs } from '../../jobs/jobs';
+import type { Pass } from '../../jobs/pass';
 import type { DerivedData } from './derived-data';
 import { queuePages } from './erasure-queue';
 import { StateRewriter, type StateRewriterOptions } from './state-rewriter';
@@ -33,7 +33,8 @@ export interface DataEraserOptions extends StateRewriterOptions {
   /** Whether a replica is being deleted. Its leftovers in the log are purged only after that. */
   readonly isGivingUp: () => boolean;
   readonly onGivenUp: (givenUp: GivenUp) => void;
-  readonly onWarning: (what: string, error: Error) => void;
+  readonly jobs: Jobs;
+  readonly isOpened: () => boolean;
 }
 
 /** The progress of a scrubbing or a round. The work has to wait several times, and must not start again each time. */
@@ -69,11 +70,16 @@ export class DataEraser {
   private losses: readonly RoundLoss[] = [];
   /** The entry behind which each group's log is to be cut. */
   private readonly cuts = new Map<GroupId, LogIndex>();
-  private run: Promise<void> | undefined;
-  private stopped = false;
 
   constructor(private readonly options: DataEraserOptions) {
     this.states = new StateRewriter(options);
+    options.jobs.add({
+      name: 'erasure_files',
+      // Until then, a replica that has data to erase may not be open yet.
+      isDue: options.isOpened,
+      work: (pass) => this.eraseAll(pass),
+      delaysStop: true,
+    });
   }
 
   /** Whether a log can't be cut, because no snapshot is new enough to be rolled forward afterwards. */
@@ -82,15 +88,6 @@ export class DataEraser {
     return [...this.cuts].some(
       ([group, to]) => driver.get(group) !== undefined && snapshots.lostByCut(group, to) === undefined,
     );
-  }
-
-  /** Starts the due work, unless some is under way. */
-  tick(): void {
-    if (this.run !== undefined || this.stopped) return;
-    const works = [...this.dueScrubbings(), ...this.dueRounds(), ...this.dueStrays(), ...this.duePurge()];
-    this.isConfirming = false;
-    if (works.length === 0) this.cuts.clear();
-    else this.run = this.runAll(works).finally(() => (this.run = undefined));
   }
 
   /** Returns the completed work, for the node's status. */
@@ -107,25 +104,28 @@ export class DataEraser {
     return this.erased.get(replica) ?? NOT_ERASED;
   }
 
-  /** Resolves once no work is under way. */
-  async stop(): Promise<void> {
-    this.stopped = true;
-    await Promise.all([this.states.stop(), this.run]);
+  /** See {@link StateRewriter.stop}. */
+  stop(): Promise<void> {
+    return this.states.stop();
   }
 
   /** A group that waits or fails doesn't delay the others. */
-  private async runAll(works: readonly (() => Promise<unknown>)[]): Promise<void> {
+  private async eraseAll(pass: Pass): Promise<void> {
+    const works = [
+      ...this.dueScrubbings(pass),
+      ...this.dueRounds(pass),
+      ...this.dueStrays(),
+      ...this.duePurge(),
+    ];
+    this.isConfirming = false;
+    if (works.length === 0) this.cuts.clear();
     for (const work of works) {
-      if (this.stopped) return;
-      await work().catch((error: unknown) => {
-        // The node's status reports a wait for room.
-        if (!this.stopped && !isNoRoom(error) && !isMoved(error))
-          this.options.onWarning('erasing moved or deleted data failed; retrying', error as Error);
-      });
+      pass.throwIfCancelled();
+      await work().catch(pass.tolerate);
     }
   }
 
-  private *dueScrubbings(): Generator<() => Promise<void>> {
+  private *dueScrubbings(pass: Pass): Generator<() => Promise<void>> {
     const { directory, driver, region } = this.options;
     const all = begunScrubbings(directory);
     const keys = new Set(all.map(({ key }) => key));
@@ -144,16 +144,16 @@ export class DataEraser {
       const due = open.filter(({ index }) => index <= (replica?.releasable ?? index));
       // Those that have begun share their progress, and complete first.
       const begun = due.filter(({ key }) => this.scrubbings.has(key));
-      if (due.length > 0) yield () => this.scrub(group, replica, begun.length > 0 ? begun : due);
+      if (due.length > 0) yield () => this.scrub(pass, group, replica, begun.length > 0 ? begun : due);
     }
   }
 
-  private *dueRounds(): Generator<() => Promise<void>> {
+  private *dueRounds(pass: Pass): Generator<() => Promise<void>> {
     for (const replica of this.options.driver.all()) {
       const round = readErasureRound(replica.store);
       const { erasedTo } = this.erasedOf(replica);
       if (isRoundOpen(round) && erasedTo < round.index && replica.releasable >= round.index)
-        yield () => this.erase(replica, round);
+        yield () => this.erase(pass, replica, round);
     }
   }
 
@@ -174,6 +174,7 @@ export class DataEraser {
 
   /** A node without a replica of the group can still have parts of it in its snapshots and backups. */
   private async scrub(
+    pass: Pass,
     group: GroupId,
     replica: Replica | undefined,
     due: readonly NamedScrubbing[],
@@ -191,17 +192,18 @@ export class DataEraser {
         of: keepsObjects ? 'filters' : 'namespace',
         mayBeIn: (part) => part.group === group && part.index < index,
       }));
-      if (replica !== undefined && !(await this.rewriteState(replica, to))) return;
-      if (!(await this.removeCopies(group, removals, progress))) return;
+      if (replica !== undefined && !(await this.rewriteState(pass, replica, to))) return;
+      if (!(await this.removeCopies(pass, group, removals, progress))) return;
     }
-    if (replica !== undefined && !(await this.cutLog(replica, to, progress))) return;
+    if (replica !== undefined && !(await this.cutLog(pass, replica, to, progress))) return;
     const leaving = due.filter(({ keepsBackups }) => keepsBackups !== true);
-    if (!leaving.every(({ ns, index }) => backups?.removeNamespace(group, ns, index) ?? true)) return;
-    progress.step = 'done';
+    if (leaving.every(({ ns, index }) => backups?.removeNamespace(group, ns, index) ?? true))
+      progress.step = 'done';
+    else pass.reason = `the backup of group ${group} still has a pinned namespace`;
   }
 
   /** Backups stay: any client can start an erasure, and must not cause the rewriting of all backups. */
-  private async erase(replica: Replica, round: ErasureRound): Promise<void> {
+  private async erase(pass: Pass, replica: Replica, round: ErasureRound): Promise<void> {
     const { snapshots, driver, clock } = this.options;
     const { group } = replica;
     const { index, number, since } = round;
@@ -215,13 +217,13 @@ export class DataEraser {
     // The log then only has filters, which are not worth the restore points of other namespaces.
     const isEmpty = since === NOTHING_ERASED;
     if (progress.step === 'copies') {
-      if (!(await this.rewriteState(replica, index))) return;
-      const queue = queuePages(replica, clock, () => !this.stopped && driver.get(group) === replica);
+      if (!(await this.rewriteState(pass, replica, index))) return;
+      const queue = queuePages(replica, clock, () => !pass.isCancelled && driver.get(group) === replica);
       const removals = isEmpty ? [] : await removalsOf(queue, group, round);
-      if (!(await this.removeCopies(group, removals, progress))) return;
+      if (!(await this.removeCopies(pass, group, removals, progress))) return;
     }
     const keepsLog = isEmpty && (snapshots.trimmableTo(group) ?? index) < index;
-    if (!keepsLog && !(await this.cutLog(replica, index, progress))) return;
+    if (!keepsLog && !(await this.cutLog(pass, replica, index, progress))) return;
     this.erased.set(replica, { ...this.erasedOf(replica), erasedTo: index });
     const { givenUp } = progress;
     if (givenUp.length > 0)
@@ -229,37 +231,44 @@ export class DataEraser {
   }
 
   /** Comes first: until then, each new checkpoint has the data, and the value files can't be wiped. */
-  private rewriteState(replica: Replica, to: LogIndex): Promise<boolean> {
+  private rewriteState(pass: Pass, replica: Replica, to: LogIndex): Promise<boolean> {
+    pass.progress = `the state of group ${replica.group}`;
     return this.options.snapshots.rewriter.withRoom(() => this.states.rewriteThrough(replica, to));
   }
 
   /** Returns whether the derived files, the named snapshots and the value files are free of the data. */
   private async removeCopies(
+    pass: Pass,
     group: GroupId,
     removals: readonly Removal[],
     progress: Progress,
   ): Promise<boolean> {
     const { derived, snapshots } = this.options;
     const namespaces = removals.map(({ ns }) => ns);
-    if (namespaces.length > 0 && derived !== undefined && !(await derived.purge(namespaces))) return false;
+    pass.progress = `the snapshots of group ${group}`;
+    if (namespaces.length > 0 && derived !== undefined && !(await derived.purge(namespaces)))
+      return waits(pass, `search indexes of group ${group} still have the data`);
     progress.givenUp.push(...(await snapshots.rewriter.remove(removals, [group])));
     progress.step = 'log';
     return true;
   }
 
   /** Returns whether the log no longer contains anything that was removed by this entry. */
-  private async cutLog(replica: Replica, to: LogIndex, progress: Progress): Promise<boolean> {
+  private async cutLog(pass: Pass, replica: Replica, to: LogIndex, progress: Progress): Promise<boolean> {
     const { driver, log, snapshots, backups, time, onGivenUp } = this.options;
     const { group } = replica;
     if (progress.step === 'backups') return true;
+    pass.progress = `the log of group ${group}`;
     this.cuts.set(group, to);
-    if (snapshots.lostByCut(group, to) === undefined) return false;
+    if (snapshots.lostByCut(group, to) === undefined)
+      return waits(pass, `group ${group} needs a newer snapshot`);
     this.cuts.delete(group);
-    if (this.stopped || driver.get(group) !== replica) return false;
+    if (pass.isCancelled || driver.get(group) !== replica) return false;
     if (to > (log.state(group)?.floorIndex ?? 0) && log.term(group, to) !== undefined) {
       const saved = backups?.saveLog(group, to);
       const lost = snapshots.lostByCut(group, to);
-      if (saved === 'waiting' || lost === undefined) return false;
+      if (saved === 'waiting') return waits(pass, `the log of group ${group} is being uploaded`);
+      if (lost === undefined) return false;
       const givenUp: readonly GivenUp[] =
         saved === 'lost' ? [...lost, { kind: 'backup', group, toMs: time.nowMs() }] : lost;
       givenUp.forEach(onGivenUp);
@@ -271,6 +280,11 @@ export class DataEraser {
     progress.step = 'backups';
     return true;
   }
+}
+
+function waits(pass: Pass, reason: string): false {
+  pass.reason = reason;
+  return false;
 }
 
 function lastIndexOf(scrubbings: readonly Scrubbing[]): LogIndex {

@@ -86,8 +86,6 @@ export function erasurePart(
     tick: () => {
       erasures.tick();
       leftovers.tick();
-      // Until then, a replica that has data to erase may not be open yet.
-      if (context.isOpened()) eraser.tick();
     },
     replicaGone: () => leftovers.purge(),
     stop: () => {

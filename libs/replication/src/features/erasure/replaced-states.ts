@@ -16,6 +16,8 @@ const LOOK_AGAIN_MS = 50;
 /**
  * Deletes the states that an erasure has replaced, once their dumps, snapshots and other reads have ended. Until then
  * their files contain the erased data, so the node doesn't confirm the erasure.
+ *
+ * This is no job: a stop cancels jobs, but must complete these deletions.
  */
 export class ReplacedStates {
   private readonly deletions = new Map<GroupId, Promise<void>>();

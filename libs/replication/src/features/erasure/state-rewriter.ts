@@ -47,6 +47,7 @@ export class StateRewriter {
     return isRewritten() && this.isHeld(replica);
   }
 
+  /** Ends a copy in progress, and resolves once all replaced states are closed. */
   stop(): Promise<void> {
     this.stopped = true;
     return this.replaced.stop();
