@@ -18,19 +18,17 @@ export interface ClosingStepsOptions {
 
 /** Removes the filters and marks of erasures before their round, and turns them into receipts after it. */
 export class ClosingSteps {
-  constructor(
-    private readonly options: ClosingStepsOptions,
-    private readonly steps: ErasureSteps,
-  ) {}
+  constructor(private readonly options: ClosingStepsOptions) {}
 
   /** Takes the steps of erasures for which `hasClosingStep` holds. */
-  async take(replica: Replica, due: readonly PendingErasure[]): Promise<void> {
+  async take(steps: ErasureSteps, due: readonly PendingErasure[]): Promise<void> {
+    const { pass, replica } = steps;
     const withMarks = due.filter(({ erasure }) => erasure.phase === 'marks');
-    await inBatches(withMarks, (pending) => this.removeMarks(replica, pending));
+    await inBatches(withMarks, (pending) => this.removeMarks(steps, pending));
     if (withMarks.length === due.length) return;
     await this.options.writer.refreshed();
     const removed = due.filter(({ erasure }) => erasure.receipt);
-    await inBatches(removed, ({ ns }) => this.options.endRemoval(replica, ns));
+    await inBatches(removed, ({ ns }) => this.options.endRemoval(replica, ns).catch(pass.tolerate));
     const cleared: PendingErasure[] = [];
     const uncleared = new Set<string>();
     for (const pending of due) {
@@ -44,18 +42,19 @@ export class ClosingSteps {
       .flatMap(({ rounds }) => rounds ?? [])
       .filter(({ group }) => group === replica.group);
     await inBatches(cleared, (pending) =>
-      this.steps.take(replica, pending.ns, pending.erasure.id, { givenUp: this.lossesOf(pending, losses) }),
+      steps.take(pending.ns, pending.erasure.id, { givenUp: this.lossesOf(pending, losses) }),
     );
   }
 
   private async removeMarks(
-    replica: Replica,
+    steps: ErasureSteps,
     { ns, number, erasure: { id } }: PendingErasure,
   ): Promise<void> {
-    while (this.steps.leads(replica)) {
+    const { pass, replica } = steps;
+    while (!pass.isCancelled) {
       const erasure = readPendingErasure(replica.store, number, id);
       if (erasure?.phase !== 'marks' || !hasClosingStep(replica.store, { ns, number, erasure })) return;
-      if (!(await this.steps.take(replica, ns, id, { givenUp: [] }))) return;
+      if (!(await steps.take(ns, id))) return;
     }
   }
 

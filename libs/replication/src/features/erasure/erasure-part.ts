@@ -83,15 +83,9 @@ export function erasurePart(
       [PeerKind.rewriteSnapshots]: (from, body) => snapshots.answerRewrite(from, body),
       [PeerKind.erasureFilter]: (from, body) => snapshots.answerFilter(from, body),
     },
-    tick: () => {
-      erasures.tick();
-      leftovers.tick();
-    },
+    tick: () => leftovers.tick(),
     replicaGone: () => leftovers.purge(),
-    stop: () => {
-      erasures.stop();
-      return eraser.stop();
-    },
+    stop: () => eraser.stop(),
     status: (request) => {
       const isForErasure = request[0] === FOR_ERASURE[0];
       if (isForErasure) eraser.isConfirming = true;

@@ -1,68 +1,47 @@
-import { type Command, type ErasureReport, StateError } from '#contracts';
+// The commands of erasures, in the groups that this node leads.
+import type { ErasureReport } from '#contracts';
 import type { Directory } from '../../cluster/directory';
 import { isMoved } from '../../errors';
-import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
-import { pauseAfter } from '../../group/step-pace';
+import { STEP_PACE } from '../../jobs/pace';
+import type { Pass } from '../../jobs/pass';
 import { submitStep } from '../../jobs/steps';
 import type { Clock } from '../../ports';
 import { REWRITING_LEVEL } from '../../protocol/levels';
 
 export interface ErasureStepsOptions {
-  readonly driver: Driver;
   readonly directory: Directory;
   readonly clock: Clock;
-  readonly onWarning: (what: string, error: Error) => void;
 }
 
 export const STEP = { limit: 256, limitBytes: 1_048_576 } as const;
 const STEPS_AT_ONCE = 32;
 
-/** Proposes the commands of erasures in the groups that this node leads. */
+/** The steps that one pass of a job takes in a group. */
 export class ErasureSteps {
-  private isStopped = false;
+  constructor(
+    private readonly options: ErasureStepsOptions,
+    readonly pass: Pass,
+    readonly replica: Replica,
+  ) {}
 
-  constructor(private readonly options: ErasureStepsOptions) {}
-
-  stop(): void {
-    this.isStopped = true;
-  }
-
-  leads(replica: Replica): boolean {
-    return !this.isStopped && this.options.driver.get(replica.group) === replica && replica.isReadyLeader;
-  }
-
-  /** Starts work for a replica that leads its group and is not in `busy`. */
-  start(busy: Set<Replica>, replica: Replica, work: () => Promise<void>): void {
-    if (busy.has(replica) || !this.leads(replica)) return;
-    busy.add(replica);
-    void work()
-      .catch((error: unknown) => {
-        if (!(error instanceof StateError) && this.leads(replica))
-          this.options.onWarning('an erasure failed; retrying', error as Error);
-      })
-      .finally(() => busy.delete(replica));
-  }
-
-  /** Takes one step of an erasure. Returns false if the namespace is being moved away, or another node leads. */
-  async take(replica: Replica, ns: string, id: number, report: ErasureReport): Promise<boolean> {
+  /** Returns false if the namespace is being moved away. Rejects once the pass is cancelled. */
+  async take(ns: string, id: number, report: ErasureReport = { givenUp: [] }): Promise<boolean> {
     const { directory, clock } = this.options;
     const reported = directory.commandLevel >= REWRITING_LEVEL ? { report } : {};
     const startMs = clock.monotonicMs();
+    this.pass.throwIfCancelled();
     try {
-      await this.propose(replica, { kind: 'erasureStep', ns, id, ...STEP, ...reported });
+      await submitStep(clock, this.replica, {
+        command: { kind: 'erasureStep', ns, id, ...STEP, ...reported },
+      });
     } catch (error) {
       if (isMoved(error)) return false;
       throw error;
     }
     // Any client can start an erasure, so it also leaves time for reads and for other groups.
-    const pauseMs = pauseAfter({ tookMs: clock.monotonicMs() - startMs, others: 1 });
-    await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
-    return this.leads(replica);
-  }
-
-  async propose(replica: Replica, command: Command): Promise<void> {
-    if (this.leads(replica)) await submitStep(this.options.clock, replica, { command });
+    await this.pass.rest(startMs, STEP_PACE);
+    return true;
   }
 }
 

@@ -18,17 +18,19 @@ import { expectedMembers } from '../../cluster/expected-members';
 import type { NodeTime } from '../../group/log-time';
 import type { Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
+import { submitStep } from '../../jobs/steps';
+import { ledReplicas } from '../../jobs/subjects';
 import { REWRITING_LEVEL } from '../../protocol/levels';
 import type { NodeStatus } from '../../protocol/node-status';
 import { ClosingSteps, type ClosingStepsOptions, isSettled } from './closing-steps';
 import type { RewriteRequest, RewriteResponse } from './erasure-messages';
 import { type ChosenErasure, queuePages, RoundChoice } from './erasure-queue';
-import { ErasureSteps, type ErasureStepsOptions, inBatches } from './erasure-steps';
+import { ErasureSteps, inBatches } from './erasure-steps';
 import { FormerHomes, type FormerHomesOptions } from './former-homes';
-import { RowRemovals } from './row-removals';
+import { RowRemovals, type RowRemovalsOptions } from './row-removals';
 import type { SnapshotErasures } from './snapshot-erasures';
 
-export interface ErasuresOptions extends ErasureStepsOptions, ClosingStepsOptions {
+export interface ErasuresOptions extends RowRemovalsOptions, ClosingStepsOptions {
   readonly writer: ClosingStepsOptions['writer'] & FormerHomesOptions['writer'];
   readonly time: NodeTime;
   /** Rounds that a group may use at once. */
@@ -61,11 +63,9 @@ const PAUSE_PER_ERASURE_MS = 2;
  * All progress is in the group's state, so a new leader continues from there.
  */
 export class Erasures {
-  private readonly steps: ErasureSteps;
   private readonly removals: RowRemovals;
   private readonly closing: ClosingSteps;
   private readonly formerHomes: FormerHomes;
-  private readonly busy = new Set<Replica>();
   /** The queue is not read before this time, unless the situation of its rounds changes. */
   private readonly pauses = new WeakMap<Replica, { readonly situation: string; readonly untilMs: number }>();
   /** The situation in which this node has chosen the erasures of the next round. */
@@ -73,54 +73,48 @@ export class Erasures {
   private readonly snapshots = new WeakMap<Replica, { readonly count: number; readonly nextMs: number }>();
 
   constructor(private readonly options: ErasuresOptions) {
-    this.steps = new ErasureSteps(options);
-    this.removals = new RowRemovals(this.steps);
-    this.closing = new ClosingSteps(options, this.steps);
+    this.removals = new RowRemovals(options);
+    this.closing = new ClosingSteps(options);
     this.formerHomes = new FormerHomes(options);
+    options.jobs.add({
+      name: 'erasure_rounds',
+      ...ledReplicas(options.driver),
+      work: (pass, replica) => this.advance(new ErasureSteps(options, pass, replica)),
+    });
   }
 
   stage(replica: Replica): Stage {
     return this.removals.stage(replica);
   }
 
-  /** Starts the due work; called periodically. */
-  tick(): void {
-    for (const replica of this.options.driver.all()) {
-      this.removals.resume(replica);
-      this.steps.start(this.busy, replica, () => this.advance(replica));
-    }
-  }
-
-  stop(): void {
-    this.steps.stop();
-  }
-
-  private async advance(replica: Replica): Promise<void> {
+  private async advance(steps: ErasureSteps): Promise<void> {
+    const { pass, replica } = steps;
     const round = readErasureRound(replica.store);
     const isDue = nextRoundMs(round, this.options.roundsPerDay) <= replica.time.nowMs();
     const situation = [replica.term, round.confirmed.number, round.requestedMs, isDue].join();
-    const waiting = await this.advanceQueue(replica, situation);
-    if (isRoundOpen(round)) return this.confirmRound(replica, round);
+    const waiting = await this.advanceQueue(steps, situation);
+    if (isRoundOpen(round)) return this.confirmRound(steps, round);
     this.snapshots.delete(replica);
     if (waiting === undefined) return;
     const needsSnapshots = waiting.hasBegun || (isDue && waiting.count > 0);
-    if (needsSnapshots && (await this.advanceSnapshots(replica, { isDue, situation }))) return;
-    if (isDue && this.steps.leads(replica) && readErasureRound(replica.store).nextSince !== undefined)
-      await this.proposeRound(replica, round, expectedMembers(this.options.directory.nodes));
+    if (needsSnapshots && (await this.advanceSnapshots(steps, { isDue, situation }))) return;
+    if (isDue && !pass.isCancelled && readErasureRound(replica.store).nextSince !== undefined)
+      await this.proposeRound(steps, round, expectedMembers(this.options.directory.nodes));
   }
 
   /** Takes the closing steps. Returns `undefined` during a pause. */
-  private async advanceQueue(replica: Replica, situation: string): Promise<Waiting | undefined> {
+  private async advanceQueue(steps: ErasureSteps, situation: string): Promise<Waiting | undefined> {
+    const { replica } = steps;
     const { clock } = this.options;
     const pause = this.pauses.get(replica);
     if (pause?.situation === situation && clock.monotonicMs() < pause.untilMs) return undefined;
     const startMs = clock.monotonicMs();
     const waiting = { count: 0, hasBegun: false };
-    for await (const page of this.waitingPages(replica)) {
+    for await (const page of this.waitingPages(steps)) {
       const closing = page.filter((pending) => hasClosingStep(replica.store, pending));
       waiting.count += page.length;
       waiting.hasBegun ||= page.some(({ erasure }) => erasure.snapshots !== undefined);
-      await this.closing.take(replica, closing);
+      await this.closing.take(steps, closing);
     }
     if (waiting.count === 0) this.formerHomes.clear(replica);
     this.pauses.set(replica, { situation, untilMs: startMs + waiting.count * PAUSE_PER_ERASURE_MS });
@@ -128,9 +122,9 @@ export class Erasures {
   }
 
   /** Yields the erasures that have removed their rows. Starts the others, which another leader or group may have begun. */
-  private async *waitingPages(replica: Replica): AsyncGenerator<readonly PendingErasure[]> {
+  private async *waitingPages({ pass, replica }: ErasureSteps): AsyncGenerator<readonly PendingErasure[]> {
     let removingIn: string | undefined;
-    for await (const page of queuePages(replica, this.options.clock, () => this.steps.leads(replica))) {
+    for await (const page of queuePages(replica, this.options.clock, () => !pass.isCancelled)) {
       const waiting: PendingErasure[] = [];
       for (const pending of page) {
         if (isRemoving(pending.erasure)) {
@@ -150,16 +144,17 @@ export class Erasures {
    * begin together. Returns whether the round must wait for them.
    */
   private async advanceSnapshots(
-    replica: Replica,
+    steps: ErasureSteps,
     { isDue, situation }: { readonly isDue: boolean; readonly situation: string },
   ): Promise<boolean> {
     const { directory, writer } = this.options;
+    const { replica } = steps;
     if (directory.commandLevel < REWRITING_LEVEL) return false;
     await writer.refreshed();
     const choice = new RoundChoice();
     let hasBegun = false;
     let newestRound = 0;
-    for await (const page of this.waitingPages(replica)) {
+    for await (const page of this.waitingPages(steps)) {
       for (const pending of page) {
         const { ns, erasure, isBlocked } = pending;
         if (erasure.receipt || !isSettled(directory, replica.group, ns) || !replica.proposals.accepts(ns))
@@ -174,20 +169,23 @@ export class Erasures {
     // A steady flow of new erasures must not delay the round indefinitely.
     const admitsMore = isDue && !(hasErasures && this.chosenIn.get(replica) === situation);
     const due = choice.result().filter((chosen) => admitsMore || chosen.hasBegun);
-    if (due.length > 0) await this.rewriteSnapshots(replica, due);
+    if (due.length > 0) await this.rewriteSnapshots(steps, due);
     this.chosenIn.set(replica, situation);
     return hasBegun || due.length > 0;
   }
 
-  private async rewriteSnapshots(replica: Replica, due: readonly ChosenErasure[]): Promise<void> {
+  private async rewriteSnapshots(steps: ErasureSteps, due: readonly ChosenErasure[]): Promise<void> {
     const { directory, snapshots } = this.options;
+    const { pass, replica } = steps;
     const request = this.rewriteRequest(replica, due);
     const nodes = expectedMembers(directory.nodes);
     const results = await Promise.all(nodes.map(({ member }) => snapshots.request(member, request)));
+    const late = nodes.filter((_, at) => results[at] === undefined);
+    if (late.length > 0) pass.reason = `the snapshots of ${namesOf(late)} are not rewritten yet`;
     await inBatches(due, async ({ ns, number, id, isEmpty }) => {
-      const erasure = this.steps.leads(replica) && readPendingErasure(replica.store, number, id);
+      const erasure = !pass.isCancelled && readPendingErasure(replica.store, number, id);
       const report = erasure && this.reportOf({ ns, erasure, isEmpty }, nodes, results);
-      if (report) await this.steps.take(replica, ns, id, report);
+      if (report) await steps.take(ns, id, report);
     });
   }
 
@@ -225,18 +223,15 @@ export class Erasures {
   }
 
   private async proposeRound(
-    replica: Replica,
+    { pass, replica }: ErasureSteps,
     round: ErasureRound,
     nodes: readonly NodeConfirmation[],
   ): Promise<void> {
-    if (!this.steps.leads(replica)) return;
-    const costMs = roundCostMs(this.rewrittenBytes(replica), this.options.roundsPerDay);
-    await this.steps.propose(replica, {
-      kind: 'erasureRound',
-      round: round.confirmed.number + 1,
-      costMs,
-      nodes,
-    });
+    const { clock, roundsPerDay } = this.options;
+    pass.throwIfCancelled();
+    const costMs = roundCostMs(this.rewrittenBytes(replica), roundsPerDay);
+    const command = { kind: 'erasureRound', round: round.confirmed.number + 1, costMs, nodes } as const;
+    await submitStep(clock, replica, { command });
   }
 
   /** A round copies the tables of the state and of each snapshot. Under earlier rules, all rounds must cost the same. */
@@ -245,16 +240,18 @@ export class Erasures {
     return (store.bytes() - (store.sharedBytes?.() ?? 0)) * (1 + this.options.countSnapshots(group));
   }
 
-  private async confirmRound(replica: Replica, round: ErasureRound): Promise<void> {
+  private async confirmRound(steps: ErasureSteps, round: ErasureRound): Promise<void> {
     const { writer, gather } = this.options;
     await writer.refreshed();
     const statuses = await gather();
-    const nodes = this.confirmations(replica, round, statuses);
+    const nodes = this.confirmations(steps.replica, round, statuses);
     // A new cluster has no documents of its nodes yet.
     if (nodes.length === 0) return;
-    if (JSON.stringify(nodes) !== JSON.stringify(round.nodes)) await this.proposeRound(replica, round, nodes);
+    const late = nodes.filter(({ erasedMs }) => erasedMs === undefined);
+    if (late.length > 0) steps.pass.reason = `the files of ${namesOf(late)} are not rewritten yet`;
+    if (JSON.stringify(nodes) !== JSON.stringify(round.nodes)) await this.proposeRound(steps, round, nodes);
     if (statuses.some(({ awaitsSnapshot, space }) => awaitsSnapshot === true && space === 'ok'))
-      await this.replaceSnapshots(replica);
+      await this.replaceSnapshots(steps);
   }
 
   /** Nodes without a replica confirm too, because they may have had one. */
@@ -274,10 +271,10 @@ export class Erasures {
   }
 
   /** The pause doubles, so that a node that can't take its part doesn't cause one snapshot after another. */
-  private async replaceSnapshots(replica: Replica): Promise<void> {
+  private async replaceSnapshots({ pass, replica }: ErasureSteps): Promise<void> {
     const { clock, takeSnapshot } = this.options;
     const { count = 0, nextMs = 0 } = this.snapshots.get(replica) ?? {};
-    if (clock.monotonicMs() < nextMs || !this.steps.leads(replica)) return;
+    if (clock.monotonicMs() < nextMs || pass.isCancelled) return;
     try {
       await takeSnapshot();
     } finally {
@@ -287,4 +284,8 @@ export class Erasures {
       });
     }
   }
+}
+
+function namesOf(nodes: readonly NodeConfirmation[]): string {
+  return nodes.map(({ name }) => name).join(', ');
 }

@@ -1,7 +1,16 @@
 import { nextRemoval, readNamespace } from '#state-machine';
+import type { Driver } from '../../group/driver';
 import type { Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
-import type { ErasureSteps } from './erasure-steps';
+import type { Jobs } from '../../jobs/jobs';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
+import { ledReplicas } from '../../jobs/subjects';
+import { ErasureSteps, type ErasureStepsOptions } from './erasure-steps';
+
+export interface RowRemovalsOptions extends ErasureStepsOptions {
+  readonly driver: Driver;
+  readonly jobs: Jobs;
+}
 
 /** Further namespaces wait in the state, until the leader reads the queue again. */
 const NAMESPACES_AT_ONCE = 4_096;
@@ -9,9 +18,16 @@ const NAMESPACES_AT_ONCE = 4_096;
 /** Removes the rows of new erasures, with namespaces taking turns. It never reads or waits for the queued erasures. */
 export class RowRemovals {
   private readonly namespaces = new WeakMap<Replica, Set<string>>();
-  private readonly busy = new Set<Replica>();
+  private readonly job: ScheduledJob<Replica>;
 
-  constructor(private readonly steps: ErasureSteps) {}
+  constructor(options: RowRemovalsOptions) {
+    this.job = options.jobs.add({
+      name: 'erasure_rows',
+      ...ledReplicas(options.driver),
+      isDue: (replica) => Boolean(this.namespaces.get(replica)?.size),
+      work: (pass, replica) => this.takeTurns(new ErasureSteps(options, pass, replica)),
+    });
+  }
 
   /** Starts each erasure as soon as it is committed. */
   stage(replica: Replica): Stage {
@@ -28,24 +44,22 @@ export class RowRemovals {
   add(replica: Replica, ns: string): void {
     const namespaces = this.namespaces.get(replica) ?? new Set<string>();
     if (namespaces.size < NAMESPACES_AT_ONCE) this.namespaces.set(replica, namespaces.add(ns));
-    this.resume(replica);
+    this.job.wake(replica);
   }
 
-  resume(replica: Replica): void {
-    const namespaces = this.namespaces.get(replica);
-    if (namespaces?.size) this.steps.start(this.busy, replica, () => this.takeTurns(replica, namespaces));
-  }
-
-  private async takeTurns(replica: Replica, namespaces: Set<string>): Promise<void> {
+  private async takeTurns(steps: ErasureSteps): Promise<void> {
+    const { pass, replica } = steps;
+    const namespaces = this.namespaces.get(replica) ?? new Set();
     for (let hasWork = true; hasWork;) {
       hasWork = false;
+      pass.progress = `${namespaces.size} namespaces left`;
       for (const ns of [...namespaces]) {
-        if (!this.steps.leads(replica)) return;
+        pass.throwIfCancelled();
         const namespace = readNamespace(replica.store, ns);
         const next = namespace && nextRemoval(replica.store, namespace.number);
         if (next === undefined) namespaces.delete(ns);
         if (next === undefined || next.dueMs > replica.time.nowMs()) continue;
-        if (await this.steps.take(replica, ns, next.erasure.id, { givenUp: [] })) hasWork = true;
+        if (await steps.take(ns, next.erasure.id)) hasWork = true;
       }
     }
   }

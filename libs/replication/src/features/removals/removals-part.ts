@@ -6,7 +6,6 @@ import type { NodePart } from '../../cluster/node-part';
 import type { Replica } from '../../group/replica';
 import { ReplicaJobs } from '../../group/replica-jobs';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
-import { retryLater } from '../namespaces/retry-later';
 import { type RemovalOperations, Removals } from './removals';
 import { UnusedRoutes } from './unused-routes';
 
@@ -22,7 +21,7 @@ export function removalsPart(context: NodeContext, namespaces: NamespaceOperatio
   const jobs = new ReplicaJobs(context, (replica) => routes.advance(replica));
   return {
     operations: removals,
-    end: (replica, ns) => removals.end(replica, ns).catch(retryLater),
+    end: (replica, ns) => removals.end(replica, ns),
     stage: (replica) => ({
       admit: (proposal, next) => {
         const { command } = proposal;
