@@ -1,3 +1,6 @@
+import type { Jobs } from '../../jobs/jobs';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
+
 /** Files that the node's host derives from namespaces, such as search indexes. Erasures and region pins wait for it. */
 export interface DerivedData {
   /**
@@ -9,23 +12,30 @@ export interface DerivedData {
 
 /** Removes the derived files of replicas that have left this node, and retries until that succeeds. */
 export class DerivedLeftovers {
-  private running = 0;
-  private hasFailed = false;
+  /** The number of replicas that have left, and the number of those whose files are gone. */
+  private left = 0;
+  private purged = 0;
+  private readonly job: ScheduledJob;
 
-  constructor(private readonly derived: DerivedData | undefined) {}
+  constructor(derived: DerivedData | undefined, jobs: Jobs) {
+    this.job = jobs.add({
+      name: 'search_file_deletion',
+      isDue: () => this.mayExist,
+      work: async (pass) => {
+        const { left } = this;
+        if ((await derived?.purge([])) === false) pass.reason = 'the search indexes are not ready';
+        else this.purged = left;
+      },
+    });
+  }
 
   get mayExist(): boolean {
-    return this.hasFailed || this.running > 0;
+    return this.purged < this.left;
   }
 
-  tick(): void {
-    if (this.hasFailed && this.running === 0) void this.purge();
-  }
-
-  async purge(): Promise<void> {
-    this.running += 1;
-    this.hasFailed = false;
-    if ((await this.derived?.purge([]).catch(() => false)) === false) this.hasFailed = true;
-    this.running -= 1;
+  purge(): Promise<void> {
+    this.left += 1;
+    this.job.wake();
+    return this.job.settled();
   }
 }

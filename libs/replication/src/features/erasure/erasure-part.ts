@@ -75,7 +75,7 @@ export function erasurePart(
       archive.records().filter(({ parts }) => parts.some((part) => part.group === group)).length,
     takeSnapshot: () => operations.take('base'),
   });
-  const leftovers = new DerivedLeftovers(derived);
+  const leftovers = new DerivedLeftovers(derived, context.jobs);
   return {
     startRound: (ns) => startRound(context, ns),
     stage: (replica) => erasures.stage(replica),
@@ -83,7 +83,6 @@ export function erasurePart(
       [PeerKind.rewriteSnapshots]: (from, body) => snapshots.answerRewrite(from, body),
       [PeerKind.erasureFilter]: (from, body) => snapshots.answerFilter(from, body),
     },
-    tick: () => leftovers.tick(),
     replicaGone: () => leftovers.purge(),
     stop: () => eraser.stop(),
     status: (request) => {
