@@ -1,4 +1,4 @@
-import { type MemberId, META_GROUP, StateError } from '#contracts';
+import { type MemberId, META_GROUP } from '#contracts';
 import type { Directory } from '../../cluster/directory';
 import { foundingNode, type GroupDocument, NO_SETTINGS } from '../../cluster/documents';
 import { cannotBegin, ENDED, hasEnded, isOnlyTarget, isServing, wasEnded } from '../../cluster/groups-in-use';
@@ -15,6 +15,8 @@ import { JoinGuard } from './join-guard';
 import type { LostNodes } from './lost-nodes';
 import { reconcileMembership } from './reconcile-membership';
 import { hasQuorum, isRemovalKept } from '../../cluster/removal';
+import type { Jobs } from '../../jobs/jobs';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
 
 export interface ClusterReconcilerOptions {
   readonly driver: Driver;
@@ -31,7 +33,7 @@ export interface ClusterReconcilerOptions {
   readonly lost: LostNodes;
   /** Assigns another group to a namespace whose target group will never start. */
   readonly placeAgain: (ns: string) => Promise<void>;
-  readonly onError: (error: Error) => void;
+  readonly jobs: Jobs;
 }
 
 /**
@@ -41,7 +43,7 @@ export interface ClusterReconcilerOptions {
  * any point.
  */
 export class ClusterReconciler {
-  private busy = false;
+  private readonly job: ScheduledJob;
   private readonly joinGuard: JoinGuard;
 
   constructor(private readonly options: ClusterReconcilerOptions) {
@@ -51,20 +53,18 @@ export class ClusterReconciler {
       (group, region) => options.directory.groups.get(group)?.regions?.includes(region) ?? true,
       options.hasRoom,
     );
+    this.job = options.jobs.add({
+      name: 'membership',
+      holds: () => options.writer.leads,
+      work: () => this.decide(),
+    });
   }
 
   /** Takes the next steps, if there are any and none is under way. */
   tick(): void {
     this.options.lost.tick();
     this.carryOut();
-    if (this.busy || !this.options.writer.leads) return;
-    this.busy = true;
-    void this.decide()
-      .catch((error: unknown) => {
-        // Another node was faster, or leadership has changed: the next step starts from the new state.
-        if (!(error instanceof StateError)) this.options.onError(error as Error);
-      })
-      .finally(() => (this.busy = false));
+    this.job.tick();
   }
 
   private carryOut(): void {

@@ -33,7 +33,6 @@ export function membershipPart(
     hasRoom: (replica, member) => rooms.mayJoin(replica, member),
     lost: new LostNodes({ ...context, graceMs: nodeLostMs }),
     placeAgain: (ns) => namespaces.placeAgain(ns),
-    onError: (error) => context.onWarning('cluster maintenance failed; retrying', error),
   });
   const emptyGroups = new EmptyGroups(context, { emptyGroupMs });
   const isSaving = ({ group, applied }: Replica): boolean => backups?.saveLog(group, applied) === 'waiting';
