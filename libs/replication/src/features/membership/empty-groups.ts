@@ -1,4 +1,4 @@
-import { type GroupId, StateError } from '#contracts';
+import type { GroupId } from '#contracts';
 import type { Versioned } from '../../cluster/directory';
 import type { GroupDocument } from '../../cluster/documents';
 import { expectedMembers } from '../../cluster/expected-members';
@@ -11,7 +11,7 @@ export interface EmptyGroupsTuning {
   readonly emptyGroupMs: number;
 }
 
-type Context = Pick<NodeContext, 'directory' | 'writer' | 'gather' | 'clock' | 'onWarning'>;
+type Context = Pick<NodeContext, 'directory' | 'writer' | 'gather' | 'jobs'>;
 
 /** Number of checks within `emptyGroupMs`. */
 const CHECKS = 3;
@@ -26,38 +26,43 @@ const CHECKS = 3;
 export class EmptyGroups {
   /** For each group without namespaces, the number of checks in a row that have found it so. */
   private unusedChecks = new Map<GroupId, number>();
-  private nextCheckMs = 0;
-  private isBusy = false;
 
   constructor(
     private readonly context: Context,
-    private readonly tuning: EmptyGroupsTuning,
-  ) {}
-
-  tick(): void {
-    const { writer, directory, onWarning } = this.context;
-    if (!writer.leads || directory.commandLevel < EMPTY_GROUPS_LEVEL) return this.unusedChecks.clear();
-    if (this.isBusy) return;
-    this.isBusy = true;
-    void this.step()
-      .catch((error: Error) => {
-        // Leadership or a document has changed: the next step starts from the new state.
-        if (!(error instanceof StateError)) onWarning('ending an empty group failed; retrying', error);
-      })
-      .finally(() => (this.isBusy = false));
+    { emptyGroupMs }: EmptyGroupsTuning,
+  ) {
+    const { jobs, directory } = context;
+    const holds = (): boolean => this.isResponsible;
+    const inUse = (): readonly Versioned<GroupDocument>[] =>
+      this.marked().filter(({ group }) => isServing(group, directory));
+    jobs.add({
+      name: 'group_reuse',
+      holds,
+      isDue: () => inUse().length > 0,
+      work: () => this.unmark(inUse()),
+    });
+    jobs.add({
+      name: 'empty_groups',
+      holds,
+      pace: { shortestMs: emptyGroupMs / CHECKS },
+      work: () => this.markUnused().then(() => this.endMarked()),
+    });
   }
 
-  private async step(): Promise<void> {
-    const { directory, writer, clock } = this.context;
-    for (const document of this.marked()) {
-      if (!isServing(document.group, directory)) continue;
+  tick(): void {
+    if (!this.isResponsible) this.unusedChecks.clear();
+  }
+
+  private get isResponsible(): boolean {
+    const { writer, directory } = this.context;
+    return writer.leads && directory.commandLevel >= EMPTY_GROUPS_LEVEL;
+  }
+
+  private async unmark(documents: readonly Versioned<GroupDocument>[]): Promise<void> {
+    for (const document of documents) {
       this.unusedChecks.delete(document.group);
-      await writer.writeGroup({ ...document, isEmpty: undefined });
+      await this.context.writer.writeGroup({ ...document, isEmpty: undefined });
     }
-    if (clock.monotonicMs() < this.nextCheckMs) return;
-    this.nextCheckMs = clock.monotonicMs() + this.tuning.emptyGroupMs / CHECKS;
-    await this.markUnused();
-    await this.endMarked();
   }
 
   private async markUnused(): Promise<void> {
