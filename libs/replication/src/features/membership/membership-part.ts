@@ -24,7 +24,6 @@ export function membershipPart(
   rooms: MemberRooms,
 ): NodePart {
   const { identity, driver, host, building, admin, onFatal } = context;
-  let isStopped = false;
   const reconciler = new ClusterReconciler({
     ...context,
     founders: identity.founders,
@@ -36,10 +35,9 @@ export function membershipPart(
   });
   const emptyGroups = new EmptyGroups(context, { emptyGroupMs });
   const isSaving = ({ group, applied }: Replica): boolean => backups?.saveLog(group, applied) === 'waiting';
-  const replicaGc = new ReplicaGc({
+  new ReplicaGc({
     ...context,
     giveUp: (replica) => {
-      if (isStopped || driver.get(replica.group) !== replica) return;
       // A state that is being installed would outlive the replica.
       if (building.has(replica.group)) return;
       // The repair deletes a damaged state, which may accept no writes.
@@ -51,13 +49,9 @@ export function membershipPart(
     tick: () => {
       reconciler.tick();
       emptyGroups.tick();
-      for (const replica of driver.all()) replicaGc.tick(replica);
     },
     directoryChanged: () => reconciler.tick(),
     // The nodes that took its groups over may have started from a copy, without the log before it.
     mayLeave: () => [...driver.all()].filter((one) => one.group !== META_GROUP && isSaving(one)).length === 0,
-    stop: () => {
-      isStopped = true;
-    },
   };
 }
