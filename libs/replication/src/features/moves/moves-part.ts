@@ -23,13 +23,14 @@ export function movesPart(context: NodeContext, copies: LogCopies): MovesPart {
   return {
     cancelMove: (document) => mover.cancel(document),
     requests: { [PeerKind.namespaceRows]: (from, body) => rows.serve(from, body) },
-    tick: () => mover.tick(),
+    tick: () => arrivals.tick(),
     directoryChanged: ({ changes }) => {
-      if (changes === undefined || changes.some(({ ns }) => ns === META_NAMESPACES.groups))
-        return mover.tick();
-      for (const { ns, events } of changes)
-        if (ns === META_NAMESPACES.namespaces) for (const { id } of events) mover.advance(id);
+      if (changes === undefined || changes.some(({ ns }) => ns === META_NAMESPACES.groups)) {
+        arrivals.tick();
+        mover.job.tick();
+      }
+      for (const { ns, events } of changes ?? [])
+        if (ns === META_NAMESPACES.namespaces) for (const { id } of events) mover.job.wake(id);
     },
-    stop: () => mover.stop(),
   };
 }

@@ -1,4 +1,4 @@
-import { type Command, type GroupId, logIndex, StateError } from '#contracts';
+import { type Command, type GroupId, logIndex } from '#contracts';
 import { hasDraft, mayBeForgotten, readNamespace, wasWritten } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
 import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
@@ -7,6 +7,8 @@ import { acceptsNamespaces, cannotErase, wasRetired } from '../../cluster/groups
 import type { NodeContext } from '../../cluster/node-context';
 import { unlessRejected } from '../../errors';
 import type { Replica } from '../../group/replica';
+import type { Pass } from '../../jobs/pass';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
 import { submitStep } from '../../jobs/steps';
 import type { Arrivals } from './arrivals';
 import { dropRows } from './namespace-copy';
@@ -34,48 +36,20 @@ export interface NamespaceMoverOptions extends NodeContext {
  * All progress is in the document and in the states of the two groups, so a new leader continues from there.
  */
 export class NamespaceMover {
-  private readonly busy = new Set<string>();
+  /** Its subjects are the names of namespaces. */
+  readonly job: ScheduledJob<string>;
   private readonly reports: ScrubbingReports;
-  private isStopped = false;
 
   constructor(private readonly options: NamespaceMoverOptions) {
+    const { jobs, directory } = options;
     this.reports = new ScrubbingReports(options);
-  }
-
-  /** Starts the work that the current documents require of this node. */
-  tick(): void {
-    this.options.arrivals.tick();
-    for (const { ns } of this.options.directory.unsettled()) this.advance(ns);
-  }
-
-  /** Like {@link tick}, for one namespace. */
-  advance(ns: string): void {
-    const { directory, onWarning } = this.options;
-    const document = directory.namespaces.get(ns);
-    if (document === undefined || this.busy.has(ns)) return;
-    const work = this.workOn(document);
-    if (work === undefined) return;
-    this.busy.add(ns);
-    void work()
-      .catch((error: unknown) => {
-        // Leadership or the document has changed, or a node did not respond: the next step starts from the new state.
-        if (!(error instanceof StateError))
-          onWarning(
-            'moving a namespace failed; retrying',
-            error instanceof Error ? error : new Error(String(error)),
-          );
-      })
-      .finally(() => {
-        this.busy.delete(ns);
-        const current = directory.namespaces.get(ns);
-        // A move that has started over waits for the next tick, so that a lasting failure doesn't repeat without a pause.
-        const hasStartedOver = current?.movingTo !== undefined && current.generation !== document.generation;
-        if (current?.version !== document.version && !hasStartedOver && !this.isStopped) this.advance(ns);
-      });
-  }
-
-  stop(): void {
-    this.isStopped = true;
+    this.job = jobs.add({
+      name: 'namespace_move',
+      subjects: () => Array.from(directory.unsettled(), ({ ns }) => ns),
+      keyOf: (ns) => ns,
+      isDue: (ns) => this.workOn(ns) !== undefined,
+      work: async (pass, ns) => this.workOn(ns)?.(pass),
+    });
   }
 
   /** See {@link OldGroup.cancel}. */
@@ -83,8 +57,11 @@ export class NamespaceMover {
     return this.options.oldGroup.cancel(document);
   }
 
-  private workOn(document: Versioned<NamespaceDocument>): (() => Promise<void>) | undefined {
-    const { ns, group, movingTo, erasing, scrubbing } = document;
+  /** Returns the next step that the document of a namespace requires of this node. */
+  private workOn(ns: string): ((pass: Pass) => Promise<void>) | undefined {
+    const document = this.options.directory.namespaces.get(ns);
+    if (document === undefined) return undefined;
+    const { group, movingTo, erasing, scrubbing } = document;
     const { groups } = this.options.directory;
     if (movingTo !== undefined) {
       const known = this.ledReplica(group)?.ownership.get(ns);
@@ -93,7 +70,7 @@ export class NamespaceMover {
         return () => this.options.writer.writeNamespace({ ...document, generation: known.generation });
       const target = this.ledReplica(movingTo);
       if (target !== undefined && acceptsNamespaces(groups.get(movingTo)))
-        return () => this.moveIn(document, target);
+        return (pass) => this.moveIn(pass, document, target);
       if (known?.state === 'frozen') return () => this.thawIfStranded(document);
     }
     const left = erasing.map((one) => this.ledReplica(one)).find((replica) => replica !== undefined);
@@ -104,7 +81,7 @@ export class NamespaceMover {
         ? this.options.writer.leads
         : replica !== undefined;
       if (!isResponsible) continue;
-      if (one.index > 0) return () => this.finish(document, one, replica);
+      if (one.index > 0) return (pass) => this.finish(pass, document, one, replica);
       const chosen = scrubbing.with(scrubbing.indexOf(one), { ...one, index: replica?.applied ?? WHOLE_LOG });
       return () => this.options.writer.writeNamespace({ ...document, scrubbing: chosen });
     }
@@ -122,9 +99,13 @@ export class NamespaceMover {
     return replica?.isReadyLeader === true && !isForming ? replica : undefined;
   }
 
-  private async moveIn(document: Versioned<NamespaceDocument>, target: Replica): Promise<void> {
+  private async moveIn(pass: Pass, document: Versioned<NamespaceDocument>, target: Replica): Promise<void> {
     const { ns, group } = document;
-    if (!(await this.options.arrivals.attempt(document, target))) return;
+    pass.progress = `copying from group ${group} to group ${target.group}`;
+    if (!(await this.options.arrivals.attempt(document, target))) {
+      pass.reason = `group ${group} has no leader, or the copy starts over`;
+      return;
+    }
     // The target of a fork usually has no rows, and neither has a namespace that is pinned before its first write.
     const left = readNamespace(target.store, ns) === undefined ? [] : [group];
     await this.write({
@@ -172,6 +153,7 @@ export class NamespaceMover {
 
   /** Ends a scrubbing once all nodes that take part in it have reported it. */
   private async finish(
+    pass: Pass,
     document: Versioned<NamespaceDocument>,
     done: Scrubbing,
     replica: Replica | undefined,
@@ -183,7 +165,10 @@ export class NamespaceMover {
     if (replica && readNamespace(replica.store, ns) !== undefined && !replica.ownership.mayRead(ns))
       return this.erase(document, replica);
     const result = await this.reports.resultOf(document, done);
-    if (result === undefined) return;
+    if (result === undefined) {
+      pass.reason = `some nodes still have its old files of group ${group}`;
+      return;
+    }
     await this.options.writer.writeNamespace({
       ...(keepsBackups ? document : confinedToPin(document, group, directory)),
       scrubbing: document.scrubbing.filter((one) => one !== done),
