@@ -2,6 +2,7 @@ import type { GroupId } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import { isStateDispensable } from '../../cluster/replica-needs';
 import { StateDeleted } from '../../group/damaged-groups';
+import type { Pass } from '../../jobs/pass';
 
 const LOOK_AGAIN_MS = 10;
 
@@ -10,21 +11,14 @@ const LOOK_AGAIN_MS = 10;
  * member's votes and acknowledged entries. The group then counts as damaged, also after a crash, and is repaired.
  */
 export class OutdatedStates {
-  private running: Promise<void> | undefined;
-  private isStopped = false;
-
-  constructor(private readonly context: NodeContext) {}
-
-  tick(): void {
-    if (this.running !== undefined || this.isStopped || this.candidates().length === 0) return;
-    this.running = this.makeRoom()
-      .catch((error: unknown) => this.context.onWarning('deleting an outdated state failed', error as Error))
-      .finally(() => (this.running = undefined));
-  }
-
-  async stop(): Promise<void> {
-    this.isStopped = true;
-    await this.running;
+  constructor(private readonly context: NodeContext) {
+    context.jobs.add({
+      name: 'outdated_state_deletion',
+      isDue: () => this.candidates().length > 0,
+      work: (pass) => this.makeRoom(pass),
+      freesSpace: true,
+      delaysStop: true,
+    });
   }
 
   private candidates(): readonly GroupId[] {
@@ -36,15 +30,14 @@ export class OutdatedStates {
     });
   }
 
-  private async makeRoom(): Promise<void> {
-    const { member, gather, host, building, clock, onWarning } = this.context;
+  private async makeRoom(pass: Pass): Promise<void> {
+    const { member, gather, host, building, onWarning } = this.context;
     const statuses = await gather();
     const group = this.candidates().find((one) => isStateDispensable(one, member, statuses));
     if (group === undefined) return;
-    const isWaiting = (): boolean => !this.isStopped && this.candidates().includes(group);
+    const isWaiting = (): boolean => !pass.isCancelled && this.candidates().includes(group);
     // The replica asks for room with every tick, and counts as building until it is refused.
-    while (building.has(group) && isWaiting())
-      await new Promise<void>((resolve) => clock.after(LOOK_AGAIN_MS, resolve));
+    while (building.has(group) && isWaiting()) await pass.sleep(LOOK_AGAIN_MS);
     if (!isWaiting()) return;
     const reason = new StateDeleted('the disk has no room for both states');
     onWarning(`deleting the outdated state of group ${group}; it is copied again from another node`, reason);

@@ -47,7 +47,7 @@ export function repairPart(
   const { damaged, driver, directory } = context;
   const onRepaired = (group: GroupId): void => observer.repaired?.(group);
   const states = new StateRepair(context, onRepaired);
-  const outdated = new OutdatedStates(context);
+  new OutdatedStates(context);
   const logs = new LogRecovery(context, skippedEntries, onRepaired);
   const identity = new IdentityUpdates(context, identities);
   const onCorruption = (error: Error): void => observer.corruptionFound?.(error);
@@ -81,7 +81,6 @@ export function repairPart(
   return {
     damage,
     tick: () => {
-      outdated.tick();
       states.tick();
       logs.tick();
       identity.tick();
@@ -89,7 +88,7 @@ export function repairPart(
     },
     stop: async () => {
       scrubber.stop();
-      await Promise.all([outdated.stop(), states.stop(), identity.stop()]);
+      await Promise.all([states.stop(), identity.stop()]);
     },
     status: () => (damage().length > 0 ? { damaged: damage() } : {}),
     // A node with the last copy stays ready: no other node could serve its intact data instead.
