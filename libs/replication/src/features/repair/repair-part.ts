@@ -81,14 +81,13 @@ export function repairPart(
   return {
     damage,
     tick: () => {
-      states.tick();
       logs.tick();
       identity.tick();
       scrubber.tick();
     },
     stop: async () => {
       scrubber.stop();
-      await Promise.all([states.stop(), identity.stop()]);
+      await Promise.all([identity.stop()]);
     },
     status: () => (damage().length > 0 ? { damaged: damage() } : {}),
     // A node with the last copy stays ready: no other node could serve its intact data instead.

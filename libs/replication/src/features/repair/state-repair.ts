@@ -1,12 +1,13 @@
-import { type GroupId, type MemberId, META_GROUP, StateError } from '#contracts';
+import { type GroupId, type MemberId, META_GROUP } from '#contracts';
 import { cannotBegin, isAbandoned } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
-import { isNoRoom } from '../../disk/no-room';
 import { StateDeleted, StateOutvoted } from '../../group/damaged-groups';
 import { handLeadershipOver } from '../../group/hand-over';
 import { UncertainInstall } from '../../group/uncertain-install';
 import type { NodeStatus } from '../../protocol/node-status';
 import { isRemovalKept } from '../../cluster/removal';
+import type { Pass } from '../../jobs/pass';
+import { keyOfGroup } from '../../jobs/subjects';
 
 /** Time until a failed copy is tried again. */
 const RETRY_MS = 5_000;
@@ -20,51 +21,41 @@ const RETRY_MS = 5_000;
 export class StateRepair {
   /** The member from which each group is being copied. */
   readonly sources = new Map<GroupId, MemberId>();
-  private readonly runs = new Map<GroupId, Promise<void>>();
-  private readonly retryAtMs = new Map<GroupId, number>();
-  private isStopped = false;
 
   constructor(
     private readonly context: NodeContext,
     private readonly onRepaired: (group: GroupId) => void,
-  ) {}
-
-  tick(): void {
-    const { damaged, building, clock, onFatal, onWarning } = this.context;
-    for (const group of damaged.keys()) {
-      if (this.isStopped || building.has(group) || clock.monotonicMs() < (this.retryAtMs.get(group) ?? 0))
-        continue;
-      building.add(group);
-      const run = this.repair(group).catch((error: unknown) => {
-        // The next tick asks for room again, and the node's status reports the wait.
-        if (isNoRoom(error)) return;
-        this.retryAtMs.set(group, clock.monotonicMs() + RETRY_MS);
-        if (error instanceof UncertainInstall) onFatal(error);
-        else if (!this.isStopped) onWarning(`the repair of group ${group} failed; retrying`, error as Error);
-      });
-      this.runs.set(
-        group,
-        run.finally(() => {
+  ) {
+    const { jobs, damaged, building } = context;
+    jobs.add({
+      name: 'state_repair',
+      subjects: () => damaged.keys(),
+      keyOf: keyOfGroup,
+      isDue: (group) => !building.has(group),
+      work: async (pass, group) => {
+        building.add(group);
+        try {
+          await this.repair(pass, group);
+        } finally {
           building.delete(group);
           this.sources.delete(group);
-        }),
-      );
-    }
+        }
+      },
+      retryMs: RETRY_MS,
+      delaysStop: true,
+      isFatal: (error) => error instanceof UncertainInstall,
+    });
   }
 
-  async stop(): Promise<void> {
-    this.isStopped = true;
-    await Promise.all(this.runs.values());
-  }
-
-  private async repair(group: GroupId): Promise<void> {
+  private async repair(pass: Pass, group: GroupId): Promise<void> {
     const { damaged, host, stateCopies, driver, gather, copyState, isOpened, onStateReplaced } = this.context;
     // Wrong data must not reach watches and stale reads either.
     if (damaged.get(group) instanceof StateOutvoted) await host.close(group, true);
     const statuses = await gather();
     if (this.isUnneeded(group, statuses)) return host.discard(group);
     const source = this.sourceOf(group, statuses);
-    if (source === undefined || this.isStopped) return;
+    if (source === undefined) pass.reason = 'no intact copy is reachable';
+    if (source === undefined || pass.isCancelled) return;
     this.sources.set(group, source);
     const replica = driver.get(group);
     if (replica !== undefined) handLeadershipOver(replica, (voter) => voter === source);
@@ -74,7 +65,7 @@ export class StateRepair {
     try {
       await copyState(group, source, next);
       await next.store.flush();
-      if (this.isStopped) throw new StateError('draining', 'The node is stopping.');
+      pass.throwIfCancelled();
     } catch (error) {
       await next.abandon();
       throw error;
