@@ -4,33 +4,26 @@ import type { NodeContext } from '../../cluster/node-context';
 /** Keeps the facts that a repair needs in the node's identity, because they must outlast a corrupt state or log. */
 export class IdentityUpdates {
   private stored: NodeIdentity;
-  private saving: Promise<void> | undefined;
 
   constructor(
     private readonly context: NodeContext,
-    private readonly identities: IdentityStore,
+    identities: IdentityStore,
   ) {
     this.stored = { ...context.identity, begun: true };
+    context.jobs.add({
+      name: 'identity_update',
+      isDue: () => context.isOpened() && JSON.stringify(this.current()) !== JSON.stringify(this.stored),
+      work: async () => {
+        const identity = this.current();
+        await identities.save(identity);
+        this.stored = identity;
+      },
+      delaysStop: true,
+    });
   }
 
-  tick(): void {
-    const { isOpened, onWarning } = this.context;
-    if (this.saving !== undefined || !isOpened()) return;
-    const next = { ...this.stored, members: this.members(), lostEntries: this.lostEntries() };
-    if (JSON.stringify(next) === JSON.stringify(this.stored)) return;
-    this.saving = this.identities
-      .save(next)
-      .then(
-        () => void (this.stored = next),
-        (error: unknown) =>
-          onWarning('the identity of the node could not be saved; retrying', error as Error),
-      )
-      .finally(() => (this.saving = undefined));
-  }
-
-  /** The node's files must not change after it has stopped. */
-  async stop(): Promise<void> {
-    await this.saving;
+  private current(): NodeIdentity {
+    return { ...this.stored, members: this.members(), lostEntries: this.lostEntries() };
   }
 
   private members(): NodeIdentity['members'] {

@@ -49,7 +49,7 @@ export function repairPart(
   const states = new StateRepair(context, onRepaired);
   new OutdatedStates(context);
   const logs = new LogRecovery(context, skippedEntries, onRepaired);
-  const identity = new IdentityUpdates(context, identities);
+  new IdentityUpdates(context, identities);
   const onCorruption = (error: Error): void => observer.corruptionFound?.(error);
   const scrubber = new Scrubber({ ...context, archive, snapshots, onCorruption });
   const stateDamage = ([group, error]: readonly [GroupId, Error]): GroupDamage => {
@@ -82,13 +82,9 @@ export function repairPart(
     damage,
     tick: () => {
       logs.tick();
-      identity.tick();
       scrubber.tick();
     },
-    stop: async () => {
-      scrubber.stop();
-      await Promise.all([identity.stop()]);
-    },
+    stop: () => scrubber.stop(),
     status: () => (damage().length > 0 ? { damaged: damage() } : {}),
     // A node with the last copy stays ready: no other node could serve its intact data instead.
     readiness: () =>
