@@ -7,34 +7,37 @@ import type { NodeStatus } from '../../protocol/node-status';
 
 /** Returns the replicas of a node whose log was corrupt to their groups; see {@link LostEntriesGuard}. */
 export class LogRecovery {
-  private isAsking = false;
-
   constructor(
     private readonly context: NodeContext,
     /** The operator accepts the loss of a group's entries by naming the last one. */
     private readonly skippedEntries: readonly EntryName[],
     private readonly onRecovered: (group: GroupId) => void,
-  ) {}
+  ) {
+    const { jobs, driver, isOpened } = context;
+    const muted = (): readonly Replica[] => [...driver.all()].filter(({ guard }) => guard?.isMuted);
+    jobs.add({
+      name: 'log_recovery',
+      isDue: () => isOpened() && muted().length > 0,
+      work: async (pass) => {
+        const replicas = muted();
+        const statuses = await this.gather();
+        pass.throwIfCancelled();
+        for (const replica of replicas) if (replica.guard) this.unmute(replica, replica.guard, statuses);
+        if (muted().length > 0) pass.reason = 'some voters of the groups have not responded';
+      },
+    });
+  }
 
   tick(): void {
-    const { driver, isOpened } = this.context;
-    const muted: Replica[] = [];
-    for (const replica of driver.all()) {
+    for (const replica of this.context.driver.all()) {
       const { guard, group, applied: index, appliedTerm: term } = replica;
       if (guard === undefined) continue;
       if (this.skippedEntries.includes(entryName(group, guard.needed))) guard.needed = replica.lastEntry;
-      if (guard.isMuted) muted.push(replica);
-      else if (!isBehind({ index, term }, guard.needed)) {
+      if (!guard.isMuted && !isBehind({ index, term }, guard.needed)) {
         replica.guard = undefined;
         this.onRecovered(group);
       }
     }
-    if (muted.length === 0 || this.isAsking || !isOpened()) return;
-    this.isAsking = true;
-    void this.gather().then((statuses) => {
-      this.isAsking = false;
-      for (const replica of muted) if (replica.guard) this.unmute(replica, replica.guard, statuses);
-    });
   }
 
   /** The documents here may lack newer voters, and can't catch up while the replica of the meta group is muted. */
