@@ -84,7 +84,6 @@ export function repairPart(
       logs.tick();
       scrubber.tick();
     },
-    stop: () => scrubber.stop(),
     status: () => (damage().length > 0 ? { damaged: damage() } : {}),
     // A node with the last copy stays ready: no other node could serve its intact data instead.
     readiness: () =>
