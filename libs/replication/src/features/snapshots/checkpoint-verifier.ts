@@ -1,5 +1,9 @@
 import { type GroupId, StateError } from '#contracts';
 import type { Digest } from '#state-machine';
+import type { Jobs } from '../../jobs/jobs';
+import type { Pace } from '../../jobs/pace';
+import type { Pass } from '../../jobs/pass';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
 import type { Clock } from '../../ports';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
@@ -10,17 +14,20 @@ import { kindOf } from './snapshot-retention';
 export interface CheckpointVerifierOptions {
   readonly archive: SnapshotArchive;
   readonly clock: Clock;
+  readonly jobs: Jobs;
   readonly digest: Digest;
   readonly hasBackup: boolean;
-  readonly observer: Pick<SnapshotObserver, 'corrupt' | 'warning'>;
+  readonly observer: Pick<SnapshotObserver, 'corrupt'>;
   readonly onVerified: (record: SnapshotRecord, part: SnapshotPart) => void;
 }
 
 const CHECK_MS = 50;
 const RETRY_MS = 30_000;
-/** The pause after a piece for which no log, backup or operator waits, as a multiple of the piece's duration. */
-const UNHURRIED_PAUSE = 9;
-const LONGEST_PAUSE_MS = 500;
+/**
+ * For the pieces for which no log, backup or operator waits. Work that waits for the disk at each step, such as an erasure,
+ * would otherwise also wait for a piece each time.
+ */
+const UNHURRIED: Pace = { factor: 9, longestMs: 500 };
 
 export const corruptPart = (snapshotId: string, group: GroupId): Error =>
   new Error(`group ${group} of the snapshot ${snapshotId} is corrupt, and can't be restored`);
@@ -32,32 +39,25 @@ export const corruptPart = (snapshotId: string, group: GroupId): Error =>
 export class CheckpointVerifier {
   /** The snapshot that is being read. */
   snapshotId: string | undefined;
-  private run: Promise<void> | undefined;
-  private notBeforeMs = 0;
-  private isStopped = false;
+  readonly job: ScheduledJob;
   /** The number of requests that wait for a digest. */
   private waiting = 0;
   private progressMs = 0;
 
-  constructor(private readonly options: CheckpointVerifierOptions) {}
-
-  /** Starts the due work, unless some is under way. */
-  tick(): void {
-    const { archive, clock, observer } = this.options;
-    if (this.run !== undefined || this.isStopped || clock.monotonicMs() < this.notBeforeMs) return;
-    const record = archive.records().findLast(({ parts }) => parts.some(awaitsDigest));
-    if (record === undefined) return;
-    this.snapshotId = record.snapshotId;
-    this.run = this.verify(record)
-      .catch((error: unknown) => {
-        this.notBeforeMs = clock.monotonicMs() + RETRY_MS;
-        if (!this.isStopped)
-          observer.warning('the verification of a snapshot failed; retrying', error as Error);
-      })
-      .finally(() => {
-        this.run = undefined;
-        this.snapshotId = undefined;
-      });
+  constructor(private readonly options: CheckpointVerifierOptions) {
+    const next = (): SnapshotRecord | undefined =>
+      options.archive.records().findLast(({ parts }) => parts.some(awaitsDigest));
+    this.job = options.jobs.add({
+      name: 'snapshot_verification',
+      isDue: () => next() !== undefined,
+      work: async (pass) => {
+        const record = next();
+        if (record !== undefined)
+          await this.verify(pass, record).finally(() => (this.snapshotId = undefined));
+      },
+      retryMs: RETRY_MS,
+      delaysStop: true,
+    });
   }
 
   /**
@@ -69,38 +69,29 @@ export class CheckpointVerifier {
     for (;;) {
       const { parts = [] } = archive.records().find((record) => record.snapshotId === snapshotId) ?? {};
       if (!parts.some(awaitsDigest)) return;
-      if (this.isStopped || clock.monotonicMs() >= Math.max(sinceMs, this.progressMs) + timeoutMs)
+      if (this.job.isStopped || clock.monotonicMs() >= Math.max(sinceMs, this.progressMs) + timeoutMs)
         throw new StateError('timeout', `The snapshot ${snapshotId} was stored, but has no digests yet.`);
-      this.tick();
+      this.job.tick();
       this.waiting++;
       await new Promise<void>((resolve) => clock.after(CHECK_MS, resolve));
       this.waiting--;
     }
   }
 
-  async stop(): Promise<void> {
-    this.isStopped = true;
-    await this.run;
-  }
-
-  /** Work that waits for the disk at each step, such as an erasure, would otherwise also wait for a piece each time. */
-  private rest(pieceMs: number): Promise<void> {
-    const pauseMs = Math.min(Math.max(0, pieceMs * UNHURRIED_PAUSE), LONGEST_PAUSE_MS);
-    return new Promise((resolve) => this.options.clock.after(Math.ceil(pauseMs), resolve));
-  }
-
-  private async verify(record: SnapshotRecord): Promise<void> {
+  private async verify(pass: Pass, record: SnapshotRecord): Promise<void> {
     const { archive, clock, digest, hasBackup, observer, onVerified } = this.options;
     const { snapshotId } = record;
+    this.snapshotId = snapshotId;
     const isAwaited = isUnproven(record) || hasBackup || kindOf(record) === 'snap';
     for (const part of record.parts.filter(awaitsDigest)) {
+      pass.progress = `group ${part.group} of ${snapshotId}`;
       let startMs = Infinity;
       await archive.read(snapshotId, part, digest, async () => {
         const endMs = clock.monotonicMs();
         this.progressMs = endMs;
         if (isAwaited || this.waiting > 0) await pauseAfterPiece(clock, startMs, endMs);
-        else await this.rest(endMs - startMs);
-        if (this.isStopped) throw new Error('the node is stopping');
+        else await pass.rest(startMs, UNHURRIED);
+        pass.throwIfCancelled();
         startMs = clock.monotonicMs();
       });
       const read = archive.current(snapshotId, part);

@@ -9,6 +9,7 @@ import { newestLogTimeMs } from '../../group/log-time';
 import type { Clock, LogStore, Network, StateStores } from '../../ports';
 import type { Replica } from '../../group/replica';
 import type { Routing } from '../../cluster/routing';
+import type { Jobs } from '../../jobs/jobs';
 import type { SnapshotArchive, SnapshotPart, SnapshotRecord } from './archive';
 import type { BackupPort } from './backup-port';
 import { CheckpointTaker, type PartForm } from './checkpoint-taker';
@@ -48,6 +49,7 @@ export interface NodeSnapshotsOptions {
   readonly driver: Driver;
   readonly damaged: DamagedGroups;
   readonly disk: DiskAccount;
+  readonly jobs: Jobs;
   readonly backups: BackupPort | undefined;
   readonly log: LogStore;
   readonly clock: Clock;
@@ -234,12 +236,11 @@ export class NodeSnapshots {
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
     this.isLogHeld = isOverdue;
     void this.peerParts.tick();
-    this.verifier.tick();
     this.pruner.tick();
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.rewriter.stop(), this.named.stop(), this.verifier.stop()]);
+    await Promise.all([this.rewriter.stop(), this.named.stop()]);
   }
 
   private newPruner(): SnapshotPruner {
@@ -381,7 +382,7 @@ export class NodeSnapshots {
   /** These parts were published or verified. */
   private advanced(record: SnapshotRecord, parts: readonly SnapshotPart[]): void {
     if (record.clusterId === this.options.identity.clusterId) this.peerParts.compare(record, parts);
-    this.verifier.tick();
+    this.verifier.job.tick();
     void this.pruner.deleteExpired();
   }
 }
