@@ -172,6 +172,7 @@ export class NodeSnapshots {
       settled: () => this.named.settled(),
     });
     this.schedule = this.newSchedule();
+    options.jobs.add(this.peerParts.job);
   }
 
   get mismatches(): readonly string[] {
@@ -235,7 +236,6 @@ export class NodeSnapshots {
     const { isOverdue } = this.hold;
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
     this.isLogHeld = isOverdue;
-    void this.peerParts.tick();
     this.pruner.tick();
   }
 

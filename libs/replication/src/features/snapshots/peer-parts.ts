@@ -1,5 +1,6 @@
 import { type GroupId, type MemberId, StateError } from '#contracts';
 import type { Replica } from '../../group/replica';
+import type { Job } from '../../jobs/job';
 import type { Clock, Network } from '../../ports';
 import { decodeBody, encodeBody } from '../../protocol/json-bodies';
 import { PeerKind } from '../../protocol/peer-kinds';
@@ -51,10 +52,17 @@ const COMPARE_FOR_MS = 900_000;
  * are equal, or one of the states is wrong. Every node compares its own parts with those of all other members.
  */
 export class PeerParts {
+  readonly job: Job = {
+    name: 'snapshot_comparison',
+    isDue: () => this.comparisons.length > 0,
+    work: async (pass) => {
+      await this.compareAll();
+      if (this.comparisons.length > 0) pass.reason = 'other nodes have not reported their parts yet';
+    },
+  };
   private comparisons: Comparison[] = [];
   /** Replicas that differed in their last comparison. Those that were repaired or removed are dropped. */
   private found: Difference[] = [];
-  private busy = false;
 
   constructor(private readonly options: PeerPartsOptions) {}
 
@@ -161,17 +169,10 @@ export class PeerParts {
     return agreeing >= majorityOf(members) || (isFinal && agreeing * 2 > others.length + 1);
   }
 
-  /** Sends the outstanding requests; called periodically. */
-  async tick(): Promise<void> {
-    if (this.busy || this.comparisons.length === 0) return;
-    this.busy = true;
-    const now = this.comparisons.splice(0);
-    try {
-      const open = await Promise.all(now.map(async (one) => ((await this.isDone(one)) ? [] : [one])));
-      this.comparisons.push(...open.flat());
-    } finally {
-      this.busy = false;
-    }
+  private async compareAll(): Promise<void> {
+    const due = this.comparisons.splice(0);
+    const open = await Promise.all(due.map(async (one) => ((await this.isDone(one)) ? [] : [one])));
+    this.comparisons.push(...open.flat());
   }
 
   private async lastInShards(
