@@ -173,6 +173,7 @@ export class NodeSnapshots {
     });
     this.schedule = this.newSchedule();
     options.jobs.add(this.peerParts.job);
+    options.jobs.add(this.pruner.job);
   }
 
   get mismatches(): readonly string[] {
@@ -236,7 +237,6 @@ export class NodeSnapshots {
     const { isOverdue } = this.hold;
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
     this.isLogHeld = isOverdue;
-    this.pruner.tick();
   }
 
   async stop(): Promise<void> {

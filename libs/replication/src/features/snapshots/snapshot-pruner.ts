@@ -1,4 +1,5 @@
 import type { GroupId } from '#contracts';
+import type { Job } from '../../jobs/job';
 import type { Clock, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
@@ -36,7 +37,8 @@ const KEEPS_REQUESTED: SnapshotRetention = { keep: 0 };
 
 /** Deletes the snapshots that the rules of `snapshot-retention.ts` select, and logs each one. */
 export class SnapshotPruner {
-  private isPruning = false;
+  /** Always due, because a checkpoint takes more space as its state changes. */
+  readonly job: Job = { name: 'snapshot_pruning', work: () => this.prune(), freesSpace: true };
   private nextMeasureMs = 0;
   private readonly reported = new Set<string>();
 
@@ -48,19 +50,15 @@ export class SnapshotPruner {
     return needsSuccessor(records(), (some) => archive.bytes(some), this.spareBytes);
   }
 
-  /** Called periodically, because a checkpoint takes more space as its state changes. */
-  tick(): void {
+  private async prune(): Promise<void> {
     const { archive, clock } = this.options;
     if (clock.monotonicMs() >= this.nextMeasureMs) {
       this.nextMeasureMs = clock.monotonicMs() + MEASURE_EVERY_MS;
       archive.forgetSizes();
     }
-    if (this.isPruning) return;
-    this.isPruning = true;
-    void this.deleteExpired()
-      .then(() => this.deleteBeyondShare())
-      .then(() => this.deleteBlockingParts())
-      .finally(() => (this.isPruning = false));
+    await this.deleteExpired();
+    await this.deleteBeyondShare();
+    await this.deleteBlockingParts();
   }
 
   async deleteExpired(): Promise<void> {
