@@ -99,7 +99,6 @@ export class NodeSnapshots {
   private readonly named: NamedSnapshots;
   private readonly peerParts: PeerParts;
   private readonly hold: LogHold;
-  private readonly schedule: SnapshotSchedule;
   private readonly checkpoints: CheckpointTaker;
   private readonly verifier: CheckpointVerifier;
   private readonly pruner: SnapshotPruner;
@@ -171,7 +170,7 @@ export class NodeSnapshots {
       makeRoom: (bytes) => this.pruner.makeRoom(bytes, 'erasure'),
       settled: () => this.named.settled(),
     });
-    this.schedule = this.newSchedule();
+    this.addSchedule();
     options.jobs.add(this.peerParts.job);
     options.jobs.add(this.pruner.job);
   }
@@ -233,7 +232,6 @@ export class NodeSnapshots {
     const nowMs = this.options.clock.monotonicMs();
     this.filledSinceMs = this.isFilledByLog() ? Math.min(this.filledSinceMs, nowMs) : Infinity;
     if (nowMs >= this.filledSinceMs + FILLED_MS) this.room.isLacking = true;
-    this.schedule.tick();
     const { isOverdue } = this.hold;
     if (isOverdue !== this.isLogHeld) this.options.observer.logHeld(isOverdue);
     this.isLogHeld = isOverdue;
@@ -280,11 +278,12 @@ export class NodeSnapshots {
     });
   }
 
-  private newSchedule(): SnapshotSchedule {
+  private addSchedule(): void {
     const { options } = this;
-    const { policy, observer } = options;
-    return new SnapshotSchedule({
-      clock: options.clock,
+    const { policy, clock, jobs } = options;
+    new SnapshotSchedule({
+      clock,
+      jobs,
       nowMs: () => newestLogTimeMs(options.driver),
       intervalMs: policy.intervalMs,
       records: () => this.named.records(),
@@ -298,7 +297,6 @@ export class NodeSnapshots {
       haveRecovered: options.haveRecovered,
       hasChanged: () => this.hasChanged(),
       take: (kind) => this.operations.take(kind),
-      onError: (error) => observer.warning('a scheduled snapshot failed; retrying', error),
     });
   }
 

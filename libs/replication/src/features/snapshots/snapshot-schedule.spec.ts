@@ -1,5 +1,5 @@
 import { StateError } from '#contracts';
-import { SimClock } from '#testkit';
+import { SimClock, SimJobs } from '#testkit';
 import type { SnapshotRecord } from './archive';
 import { SnapshotSchedule } from './snapshot-schedule';
 
@@ -16,7 +16,8 @@ class Scheduled {
     parts: { revision?: number }[];
     missing?: number[];
   }[] = [];
-  readonly errors: Error[] = [];
+  readonly jobs = new SimJobs(this.clock);
+  readonly errors = this.jobs.warnings;
   isResponsible = true;
   hasChanged = true;
   outgrown = 0;
@@ -25,12 +26,12 @@ class Scheduled {
   scrubbings = ['first'];
   taken = 0;
   failure: Error | undefined;
-  private readonly schedule: SnapshotSchedule;
 
   constructor(intervalMs = INTERVAL_MS) {
-    const { clock, records, errors } = this;
-    this.schedule = new SnapshotSchedule({
+    const { clock, records, jobs } = this;
+    new SnapshotSchedule({
       clock,
+      jobs,
       nowMs: () => clock.wallMs(),
       intervalMs,
       records: () => records as unknown as readonly SnapshotRecord[],
@@ -44,14 +45,13 @@ class Scheduled {
       isAwaited: () => Promise.resolve(this.isAwaited),
       isResponsible: () => this.isResponsible,
       take: () => this.take(),
-      onError: (error) => errors.push(error),
     });
   }
 
   async pass(ms: number): Promise<void> {
     for (let passed = 0; passed < ms; passed += STEP_MS) {
       this.clock.advance(STEP_MS);
-      this.schedule.tick();
+      this.jobs.tick();
       // The work of a step ends within it.
       for (let turn = 0; turn < 10; turn++) await Promise.resolve();
     }

@@ -1,5 +1,4 @@
-import { StateError } from '#contracts';
-import { isNoRoom } from '../../disk/no-room';
+import type { Jobs } from '../../jobs/jobs';
 import type { Clock } from '../../ports';
 import type { SnapshotRecord } from './archive';
 import { type Gaps, gapsOf, isComplete } from './snapshot-gaps';
@@ -8,6 +7,7 @@ import { kindOf } from './snapshot-retention';
 
 export interface SnapshotScheduleOptions {
   readonly clock: Clock;
+  readonly jobs: Jobs;
   /** Returns the time that a new snapshot would have. */
   readonly nowMs: () => number;
   /** Interval between two snapshots; 0 disables them. */
@@ -32,7 +32,6 @@ export interface SnapshotScheduleOptions {
   /** Whether this node is responsible: one node takes the snapshots for the whole cluster. */
   readonly isResponsible: () => boolean;
   readonly take: (kind: SnapshotKind) => Promise<unknown>;
-  readonly onError: (error: Error) => void;
 }
 
 /** A cluster without a snapshot takes its first one after this time, so that short runs take none. */
@@ -40,8 +39,6 @@ const FIRST_AFTER_MS = 600_000;
 
 /** Delay after a failure, so that a full disk is not filled over and over. */
 const AGAIN_MS = 60_000;
-/** Delay after a refusal of the disk account, which has written nothing, and reports the wait only while it is asked. */
-const ROOM_AGAIN_MS = 2_000;
 /** Time between two checks whether the groups of an incomplete snapshot have recovered. */
 const RECOVERY_CHECK_MS = 10_000;
 /** Time after a recovery in which the other nodes leave the next snapshot to the responsible one. */
@@ -65,9 +62,7 @@ const OTHERS_OUTGROWN = 1.5;
  * recovered since an incomplete snapshot.
  */
 export class SnapshotSchedule {
-  private busy = false;
   private notBeforeMs = 0;
-  private nextForDiskMs = 0;
   private nextErasureMs = 0;
   /** Doubles while a snapshot didn't help, so that a node that can't take its part doesn't cause one after another. */
   private erasurePauseMs = RELEASE_MS;
@@ -87,29 +82,22 @@ export class SnapshotSchedule {
   private seen: { readonly createdMs?: number | undefined; readonly sinceMs: number };
 
   constructor(private readonly options: SnapshotScheduleOptions) {
-    this.seen = { sinceMs: options.clock.monotonicMs() };
-  }
-
-  /** Takes a snapshot if one is due; called periodically. */
-  tick(): void {
-    const { clock, onError } = this.options;
-    if (this.busy) return;
-    // The pause after a snapshot that had no room doesn't delay one that has.
-    const isForDisk = clock.monotonicMs() >= this.nextForDiskMs && this.options.wouldFreeDisk();
-    if (!isForDisk && clock.monotonicMs() < this.notBeforeMs) return;
-    this.busy = true;
-    (isForDisk ? this.takeForDisk() : this.takeIfDue())
-      .catch((error: unknown) => {
-        this.notBeforeMs = clock.monotonicMs() + (isNoRoom(error) ? ROOM_AGAIN_MS : AGAIN_MS);
-        if (!(error instanceof StateError)) onError(error as Error);
-      })
-      .finally(() => (this.busy = false));
-  }
-
-  /** Takes a base, which displaces no scheduled snapshot on the nodes that have room. */
-  private async takeForDisk(): Promise<void> {
-    const { clock, take } = this.options;
-    await take('base').finally(() => (this.nextForDiskMs = clock.monotonicMs() + FOR_DISK_MS));
+    const { clock, jobs, take, wouldFreeDisk } = options;
+    this.seen = { sinceMs: clock.monotonicMs() };
+    // A job of its own, so that the pause after a snapshot that had no room doesn't delay one that has.
+    const forDisk = jobs.add({
+      name: 'snapshot_for_disk',
+      isDue: (): boolean => !scheduled.isRunning() && wouldFreeDisk(),
+      // A base displaces no scheduled snapshot on the nodes that have room.
+      work: async () => void (await take('base')),
+      pace: { shortestMs: FOR_DISK_MS },
+    });
+    const scheduled = jobs.add({
+      name: 'snapshot_schedule',
+      isDue: (): boolean => !forDisk.isRunning() && clock.monotonicMs() >= this.notBeforeMs,
+      work: () => this.takeIfDue(),
+      retryMs: AGAIN_MS,
+    });
   }
 
   private async takeIfDue(): Promise<void> {
