@@ -22,7 +22,6 @@ export function balancePart(
     mode,
     balanceMs,
     busyWritesPerSecond,
-    onError: (error) => context.onWarning('balancing the load failed; retrying', error),
   });
   return {
     applied: ({ group }, changes) => {

@@ -1,4 +1,4 @@
-import { type GroupId, type MemberId, StateError } from '#contracts';
+import type { GroupId, MemberId } from '#contracts';
 import type { ClusterAdmin } from '../../cluster/cluster-admin';
 import type { Handover } from '../../cluster/cluster-operations';
 import type { Directory } from '../../cluster/directory';
@@ -8,7 +8,8 @@ import type { MetaWriter } from '../../cluster/meta-writer';
 import { groupsOfPlacement } from '../../cluster/namespace-placement';
 import { allowedNodes } from '../../cluster/placement';
 import type { NodeTime } from '../../group/log-time';
-import type { Clock } from '../../ports';
+import type { Jobs } from '../../jobs/jobs';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
 import type { BalancerMode, BalancerReport, GroupLoad } from '../../protocol/balance-reports';
 import { SCALING_LEVEL } from '../../protocol/levels';
 import { type NodeStatus, withBrokenLinks } from '../../protocol/node-status';
@@ -28,7 +29,7 @@ export interface BalancerTuning {
 
 export interface BalancerOptions extends BalancerTuning {
   readonly mode: BalancerMode;
-  readonly clock: Clock;
+  readonly jobs: Jobs;
   readonly time: NodeTime;
   readonly directory: Directory;
   readonly writer: Pick<MetaWriter, 'leads' | 'writeGroup'>;
@@ -36,7 +37,6 @@ export interface BalancerOptions extends BalancerTuning {
   readonly namespaces: Pick<NamespaceAdmin, 'move' | 'addSibling'>;
   readonly snapshots: Pick<SnapshotOperations, 'take' | 'manifest'>;
   readonly regions: RegionPlanner;
-  readonly onError: (error: Error) => void;
 }
 
 /** A group must be busy in this many checks in a row before a namespace leaves it. */
@@ -53,8 +53,7 @@ const REPORTED_STEPS = 10;
  * move one at a time, and only out of a group that stays busy. The balancer stores nothing: a new leader starts over.
  */
 export class Balancer {
-  private isChecking = false;
-  private checkedMs = 0;
+  private readonly job: ScheduledJob;
   private checks = 0;
   private earlyChecks = 0;
   private busyChecks = new Map<GroupId, number>();
@@ -65,38 +64,39 @@ export class Balancer {
   private steps: BalancerReport['steps'] = [];
   private homes: RegionPlan['reports'] = [];
 
-  constructor(private readonly options: BalancerOptions) {}
+  constructor(private readonly options: BalancerOptions) {
+    const { jobs, mode, writer, regions, balanceMs } = options;
+    this.job = jobs.add({
+      name: 'balancer',
+      holds: () => writer.leads,
+      isDue: () => mode !== 'off' || regions.hasFixedHomes || this.homes.length > 0,
+      pace: { shortestMs: balanceMs },
+      work: async (pass) => {
+        this.checks += 1;
+        this.state = await this.check().catch((error: Error) => {
+          pass.tolerate(error);
+          return `a step failed and will be retried: ${error.message}`;
+        });
+      },
+    });
+  }
 
   get report(): BalancerReport | undefined {
     const { mode, writer } = this.options;
     return writer.leads ? { mode, state: this.state, steps: this.steps, homes: this.homes } : undefined;
   }
 
-  /** Starts a check if one is due; called periodically. */
   tick(): void {
-    const { mode, clock, directory, writer, balanceMs, regions, onError } = this.options;
+    const { directory, writer, regions } = this.options;
     if (!writer.leads) {
       regions.reset();
       return this.busyChecks.clear();
     }
-    const isIdle = mode === 'off' && !regions.hasFixedHomes && this.homes.length === 0;
-    const isForming = [...directory.groups.values()].some(({ forming }) => forming);
-    if (isForming) this.earlyChecks = EARLY_CHECKS;
-    const isEarly = !isForming && this.earlyChecks > 0;
-    if (isIdle || this.isChecking || (!isEarly && clock.monotonicMs() - this.checkedMs < balanceMs)) return;
-    if (isEarly) this.earlyChecks -= 1;
-    this.isChecking = true;
-    this.checkedMs = clock.monotonicMs();
-    this.checks += 1;
-    void this.check()
-      .catch((error: Error) => {
-        if (!(error instanceof StateError)) onError(error);
-        return `a step failed and will be retried: ${error.message}`;
-      })
-      .then((state) => {
-        this.state = state;
-        this.isChecking = false;
-      });
+    if ([...directory.groups.values()].some(({ forming }) => forming)) this.earlyChecks = EARLY_CHECKS;
+    else if (this.earlyChecks > 0 && !this.job.isRunning()) {
+      this.earlyChecks -= 1;
+      this.job.startIn(0);
+    }
   }
 
   /** Takes the next steps, and describes the situation. */
