@@ -14,7 +14,7 @@ import { type ErasurePart, erasurePart } from '../features/erasure/erasure-part'
 import { fairnessPart } from '../features/fairness/fairness-part';
 import { type ForksPart, forksPart } from '../features/forks/forks-part';
 import { healthPart } from '../features/health/health-part';
-import { indexesPart } from '../features/indexes/indexes-part';
+import { addIndexing } from '../features/indexes/indexing-job';
 import { membershipPart } from '../features/membership/membership-part';
 import { removalDrainPart } from '../features/membership/removal-drain';
 import { movesPart } from '../features/moves/moves-part';
@@ -88,6 +88,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const erasure = erasurePart(context, settings, snapshots, removals.end);
   const partialCopies = new PartialCopies(context);
   new StateReopening(context);
+  addIndexing(context, settings, reservations.copies, reviews);
   const repair = repairPart(context, settings, snapshots.operations);
   const forMoves = { namespaces: namespaces.operations, snapshots: snapshots.operations };
   return {
@@ -113,7 +114,6 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       // The last stage that delays commands, so that it sees the commands as they enter the log.
       fairnessPart(context, settings.observer),
       retentionPart(context, settings, (group) => snapshots.stored.trimmableTo(group), reviews),
-      indexesPart(context, settings, reservations.copies, reviews),
       moves,
       namespaces,
       membershipPart(context, settings, namespaces.operations, reservations.members),

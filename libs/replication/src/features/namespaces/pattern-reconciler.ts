@@ -13,10 +13,10 @@ import type { NodeContext } from '../../cluster/node-context';
 import { overlaps, type StoredPattern } from '../../cluster/patterns';
 import { allowedNodes } from '../../cluster/placement';
 import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
+import type { Pass } from '../../jobs/pass';
 import type { NamespaceAdmin } from './namespace-admin';
 import { newGroup, type NewGroupOptions } from './new-group';
 import { withScrubbings } from './prefix-scrubbings';
-import { retryLater } from './retry-later';
 
 export interface PatternReconcilerOptions extends NewGroupOptions, GroupTimes, Pick<NodeContext, 'writer'> {
   readonly namespaces: Pick<NamespaceAdmin, 'placeAgain' | 'move'>;
@@ -37,17 +37,18 @@ export class PatternReconciler {
 
   constructor(private readonly options: PatternReconcilerOptions) {}
 
-  async advance(): Promise<void> {
+  /** A pattern or a namespace that has to wait delays no other. */
+  async advance(pass: Pass): Promise<void> {
     const { directory, writer } = this.options;
     for (const { prefix } of directory.patterns.pending()) {
-      if (!writer.leads) return;
+      pass.throwIfCancelled();
       await writer.refreshed();
       const pattern = directory.patterns.get(prefix);
-      if (pattern?.isPending === true) await this.step(pattern).catch(retryLater);
+      if (pattern?.isPending === true) await this.step(pass, pattern).catch(pass.tolerate);
     }
   }
 
-  private async step(pattern: StoredPattern): Promise<void> {
+  private async step(pass: Pass, pattern: StoredPattern): Promise<void> {
     const { patterns } = this.options.directory;
     const changing = patterns
       .pending()
@@ -62,7 +63,7 @@ export class PatternReconciler {
     const next = [pattern, ...patterns.below(pattern.prefix)]
       .sort((left, right) => right.prefix.length - left.prefix.length)
       .find((candidate) => this.needsHomes(candidate));
-    await (next === undefined ? this.placeNamespaces(pattern) : this.changeHomes(next));
+    await (next === undefined ? this.placeNamespaces(pass, pattern) : this.changeHomes(next));
   }
 
   private needsHomes({ prefix, settings, homes, change }: StoredPattern): boolean {
@@ -114,7 +115,7 @@ export class PatternReconciler {
     return groups.length >= Math.min(HOMES.max, Math.max(HOMES.min, members)) ? groups : undefined;
   }
 
-  private async placeNamespaces(pattern: StoredPattern): Promise<void> {
+  private async placeNamespaces(pass: Pass, pattern: StoredPattern): Promise<void> {
     const { directory, writer } = this.options;
     const matches = ({ ns }: NamespaceDocument): boolean => ns.startsWith(pattern.prefix);
     let queue = this.queues.get(pattern) ?? [];
@@ -131,7 +132,7 @@ export class PatternReconciler {
     );
     const next = queue.splice(0, Math.max(0, CONCURRENT_MOVES - moving.length));
     const refused = await Promise.all(next.map((ns) => this.place(ns)));
-    await this.avoidTimeGap(refused.flat());
+    await this.avoidTimeGap(pass, refused.flat());
   }
 
   /** Returns the namespace's document if its target was refused. */
@@ -151,7 +152,7 @@ export class PatternReconciler {
    * moves to a group with its own time, or to an unused one, which adopts that time. One step serves one old group, so
    * that two different times never meet there.
    */
-  private async avoidTimeGap(refused: readonly NamespaceDocument[]): Promise<void> {
+  private async avoidTimeGap(pass: Pass, refused: readonly NamespaceDocument[]): Promise<void> {
     const { directory, writer, namespaces } = this.options;
     const [first] = refused;
     const defaults = directory.groups.get(DEFAULT_GROUP);
@@ -171,7 +172,7 @@ export class PatternReconciler {
     if (target === undefined) return writer.writeGroup(newGroup(placement, this.options));
     const to = target.group;
     const neighbors = refused.filter(({ group }) => group === first.group);
-    await Promise.all(neighbors.map(({ ns }) => namespaces.move(ns, to).catch(retryLater)));
+    await Promise.all(neighbors.map(({ ns }) => namespaces.move(ns, to).catch(pass.tolerate)));
   }
 
   private obeys({ ns, group, movingTo = group }: NamespaceDocument): boolean {

@@ -9,9 +9,9 @@ import type { NodeContext } from '../../cluster/node-context';
 import { overlaps, type StoredPattern } from '../../cluster/patterns';
 import { patternOf } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
+import type { Pass } from '../../jobs/pass';
 import { ScrubbingReports, WHOLE_LOG } from '../moves/scrubbing-reports';
 import { storedNames } from './home-changes';
-import { retryLater } from './retry-later';
 
 const TIMEOUT_MS = 10_000;
 
@@ -34,14 +34,14 @@ export class PrefixScrubbings {
   }
 
   /** Takes the steps that are due in a group that this node leads. The meta group stands in for those that have ended. */
-  async advance(replica: Replica): Promise<void> {
+  async advance(pass: Pass, replica: Replica): Promise<void> {
     const { directory } = this.context;
     for (const pattern of directory.patterns.scrubbing()) {
       for (const due of pattern.scrubbing ?? []) {
-        if (!replica.isReadyLeader) return;
-        if (due.group === replica.group) await this.stepInGroup(pattern, due, replica).catch(retryLater);
+        pass.throwIfCancelled();
+        if (due.group === replica.group) await this.stepInGroup(pattern, due, replica).catch(pass.tolerate);
         else if (replica.group === META_GROUP && cannotErase(due.group, directory))
-          await this.stepWithoutGroup(pattern, due).catch(retryLater);
+          await this.stepWithoutGroup(pattern, due).catch(pass.tolerate);
       }
     }
   }

@@ -4,7 +4,7 @@ import { META_NAMESPACES } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import type { Replica } from '../../group/replica';
-import { ReplicaJobs } from '../../group/replica-jobs';
+import { ledReplicas } from '../../jobs/subjects';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
 import { type RemovalOperations, Removals } from './removals';
 import { UnusedRoutes } from './unused-routes';
@@ -18,7 +18,11 @@ export interface RemovalsPart extends NodePart {
 export function removalsPart(context: NodeContext, namespaces: NamespaceOperations): RemovalsPart {
   const removals = new Removals(context, namespaces);
   const routes = new UnusedRoutes(context);
-  const jobs = new ReplicaJobs(context, (replica) => routes.advance(replica));
+  context.jobs.add({
+    name: 'unused_routes',
+    ...ledReplicas(context.driver),
+    work: (_, replica) => routes.advance(replica),
+  });
   return {
     operations: removals,
     end: (replica, ns) => removals.end(replica, ns),
@@ -35,8 +39,6 @@ export function removalsPart(context: NodeContext, namespaces: NamespaceOperatio
       if (names === undefined) return routes.checkAllAgain();
       for (const replica of context.driver.all()) for (const ns of names) routes.noteChange(replica, ns);
     },
-    tick: () => jobs.tick(),
-    stop: () => jobs.stop(),
   };
 }
 

@@ -1,6 +1,9 @@
 import { type GroupId, type LogIndex, type MemberId, META_GROUP } from '#contracts';
+import type { Driver } from '../../group/driver';
 import type { Replica } from '../../group/replica';
-import { ReplicaJobs, type ReplicaJobsOptions } from '../../group/replica-jobs';
+import type { Jobs } from '../../jobs/jobs';
+import type { Pass } from '../../jobs/pass';
+import { heldReplicas } from '../../jobs/subjects';
 import type { Clock, LogStore } from '../../ports';
 import { BackupWait, type BackupWaitOptions } from './backup-wait';
 
@@ -20,7 +23,9 @@ export interface LogTuning {
   readonly logBytes: number;
 }
 
-export interface LogTrimmingOptions extends LogTuning, ReplicaJobsOptions, BackupWaitOptions {
+export interface LogTrimmingOptions extends LogTuning, BackupWaitOptions {
+  readonly jobs: Jobs;
+  readonly driver: Driver;
   readonly log: LogStore;
   readonly damaged: ReadonlyMap<GroupId, unknown>;
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -39,26 +44,22 @@ const STUCK_MS = 10_000;
 
 /** Flushes the state of every replica, and releases the part of the log before it. */
 export class LogTrimming {
-  private readonly jobs: ReplicaJobs;
   private readonly backup: BackupWait;
   private readonly floors = new WeakMap<Replica, LogIndex>();
   private readonly flushed = new WeakMap<Replica, { readonly index: number; readonly changes: number }>();
   private readonly needs = new WeakMap<Replica, ReadonlyMap<MemberId, FollowerNeed>>();
 
   constructor(private readonly options: LogTrimmingOptions) {
-    this.jobs = new ReplicaJobs(options, (replica) => this.trim(replica));
     this.backup = new BackupWait(options);
+    options.jobs.add({
+      name: 'log_trimming',
+      ...heldReplicas(options.driver),
+      work: (pass, replica) => this.trim(pass, replica),
+      freesSpace: true,
+    });
   }
 
-  tick(): void {
-    this.jobs.tick();
-  }
-
-  stop(): void {
-    this.jobs.stop();
-  }
-
-  private async trim(replica: Replica): Promise<void> {
+  private async trim(pass: Pass, replica: Replica): Promise<void> {
     const { log, trimEveryEntries, keepEntries } = this.options;
     // The state that replaces it may be older.
     if (this.options.damaged.has(replica.group)) return;
@@ -82,7 +83,7 @@ export class LogTrimming {
     // Only entries that the state has on its own disk may leave the log.
     await replica.flush();
     // A state that a snapshot has just replaced is ahead of its log until the log restarts after it.
-    if (!this.jobs.isRunning || log.term(replica.group, upTo as LogIndex) === undefined) return;
+    if (pass.isCancelled || log.term(replica.group, upTo as LogIndex) === undefined) return;
     log.compact(replica.group, upTo as LogIndex);
     this.floors.set(replica, upTo as LogIndex);
   }

@@ -1,7 +1,7 @@
 import { META_GROUP, NO_MEMBER } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
-import { ReplicaJobs } from '../../group/replica-jobs';
+import { ledReplicas } from '../../jobs/subjects';
 import type { Reviews } from '../reviews/reviews';
 import { GroupRetention } from './group-retention';
 import { HistoryTrimming } from './history-trimming';
@@ -32,7 +32,12 @@ export function retentionPart(
   const groupRetentionOf = reviews.register(
     (replica, reviewAgain) => new GroupRetention({ clock, writer, limits, replica, reviewAgain }),
   );
-  const trims = new ReplicaJobs(context, async (replica) => groupRetentionOf(replica)?.trimDue());
+  context.jobs.add({
+    name: 'namespace_retention',
+    ...ledReplicas(driver),
+    work: async (_, replica) => groupRetentionOf(replica)?.trimDue(),
+    freesSpace: true,
+  });
   // A node that is cut off from the meta group would miss a longer retention.
   const followsSettings = (): boolean => (driver.get(META_GROUP)?.leader ?? NO_MEMBER) !== NO_MEMBER;
   const retention = new Retention({
@@ -41,17 +46,6 @@ export function retentionPart(
     intervalMs: settings.housekeepingMs,
     retentionOf: (replica) => (followsSettings() ? groupRetentionOf(replica)?.longest : undefined),
   });
-  const logTrimming = new LogTrimming({ ...settings, ...context, trimmableTo });
-  return {
-    tick: () => {
-      trims.tick();
-      retention.tick();
-      logTrimming.tick();
-    },
-    stop: () => {
-      trims.stop();
-      retention.stop();
-      logTrimming.stop();
-    },
-  };
+  new LogTrimming({ ...settings, ...context, trimmableTo });
+  return { tick: () => retention.closeUnusedAlarms(), stop: () => retention.closeUnusedAlarms() };
 }

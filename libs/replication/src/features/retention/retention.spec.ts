@@ -1,7 +1,7 @@
 import { decodeCommand, encodeCommand } from '#codec';
 import { type CommitSeq, EntryKind, groupId, type LogEntry, type LogIndex, type Term } from '#contracts';
 import { ApplyBatch, type Ownership } from '#state-machine';
-import { MemoryStateStore, sha256, SimClock } from '#testkit';
+import { MemoryStateStore, sha256, SimClock, SimJobs } from '#testkit';
 import type { StateFollower } from '../../group/applied-state';
 import { NamespaceOwnership } from '../../group/namespace-ownership';
 import { Proposals } from '../../group/proposals';
@@ -93,33 +93,37 @@ async function startRetention(
     for (const follower of followers) follower.wrote(writes);
   };
   const replica = { ...led, proposals, follow } as unknown as Replica;
+  const jobs = new SimJobs(clock);
   const retention = new Retention({
-    driver: { all: () => [replica].values() },
+    jobs,
+    driver: { all: () => [replica].values(), get: () => replica },
     trimming: { check: () => Promise.resolve(), due: () => undefined },
     clock,
     time,
     intervalMs: ROUND_MS,
     retentionOf: () => ({ retentionMs: 10 * 365 * 86_400_000, retentionCommits: KEPT_COMMITS }),
-    onWarning: (_, error) => {
-      throw error;
-    },
   });
   const pass = async (ms: number): Promise<void> => {
     clock.advance(ms);
-    if (ms === ROUND_MS) retention.tick();
+    if (ms === ROUND_MS) jobs.tick();
     await new Promise(setImmediate);
+    expect(jobs.warnings).toEqual([]);
   };
-  return { proposed, pass, retention, apply, clock, followers };
+  const stop = async () => {
+    await jobs.stop();
+    retention.closeUnusedAlarms();
+  };
+  return { proposed, pass, stop, apply, clock, followers };
 }
 
 /** Returns the commands that a leader with too much history proposes in two rounds. */
 async function proposedBy(replica: Led): Promise<string[]> {
-  const { proposed, pass, retention } = await startRetention(
+  const { proposed, pass, stop } = await startRetention(
     [1, 2, 3].map((index) => put(index)),
     replica,
   );
   for (let round = 0; round < 2; round++) await pass(ROUND_MS);
-  retention.stop();
+  await stop();
   return proposed;
 }
 
@@ -140,18 +144,18 @@ test('a leader that has applied them removes old history', async () => {
  * two rounds.
  */
 test('a leader proposes an expiry when it is due, not in the next round', async () => {
-  const { proposed, pass, retention } = await startRetention([put(1, 1)], { isReadyLeader: true });
+  const { proposed, pass, stop } = await startRetention([put(1, 1)], { isReadyLeader: true });
   await pass(ROUND_MS);
   await pass(299);
   expect(proposed).toEqual([]);
   await pass(1);
-  retention.stop();
+  await stop();
   expect(proposed).toEqual(['expire']);
 });
 
 /** Goal: a short sleep of a run ends on time. Method: timers that are set after a round, and due before the next. */
 test('a leader proposes an expiry for a timer that is shorter than a round', async () => {
-  const { proposed, pass, retention, apply, clock, followers } = await startRetention([put(1)], {
+  const { proposed, pass, stop, apply, clock, followers } = await startRetention([put(1)], {
     isReadyLeader: true,
   });
   await pass(ROUND_MS);
@@ -160,7 +164,7 @@ test('a leader proposes an expiry for a timer that is shorter than a round', asy
   await pass(9);
   expect(proposed).toEqual([]);
   await pass(1);
-  retention.stop();
+  await stop();
   expect([proposed, followers.size]).toEqual([['expire'], 0]);
 });
 

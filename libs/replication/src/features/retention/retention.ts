@@ -1,15 +1,22 @@
 import type { Command } from '#contracts';
 import { nextExpiryMs, oldestCommit } from '#state-machine';
+import { unlessRejected } from '../../errors';
+import type { Driver } from '../../group/driver';
 import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
-import { ReplicaJobs, type ReplicaJobsOptions } from '../../group/replica-jobs';
+import type { Jobs } from '../../jobs/jobs';
+import type { Pass } from '../../jobs/pass';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
 import { submitStep } from '../../jobs/steps';
+import { ledReplicas } from '../../jobs/subjects';
 import type { Clock } from '../../ports';
 import { ExpiryAlarm } from './expiry-alarm';
 import type { HistoryTrimming } from './history-trimming';
 import type { RetentionLimit } from './retention-limits';
 
-export interface RetentionOptions extends ReplicaJobsOptions {
+export interface RetentionOptions {
+  readonly jobs: Jobs;
+  readonly driver: Pick<Driver, 'all' | 'get'>;
   readonly trimming: Pick<HistoryTrimming, 'check' | 'due'>;
   readonly clock: Omit<Clock, 'soon'>;
   readonly time: Pick<NodeTime, 'nowMs'>;
@@ -29,34 +36,36 @@ const UNRECORDED_MS = 5_000;
  * a stalled leader changes nothing.
  */
 export class Retention {
-  private readonly checks: ReplicaJobs;
-  private readonly removals: ReplicaJobs;
+  private readonly job: ScheduledJob<Replica>;
   private readonly alarms = new Map<Replica, ExpiryAlarm>();
 
   constructor(private readonly options: RetentionOptions) {
-    this.checks = new ReplicaJobs(options, (replica) => options.trimming.check(replica));
-    this.removals = new ReplicaJobs(options, (replica) => this.removeDue(replica));
+    const { jobs, driver, trimming } = options;
+    jobs.add({ name: 'history_size', ...ledReplicas(driver), work: (_, replica) => trimming.check(replica) });
+    this.job = jobs.add({
+      name: 'retention',
+      ...ledReplicas(driver),
+      work: (pass, replica) => this.removeDue(pass, replica),
+      freesSpace: true,
+    });
   }
 
-  tick(): void {
-    this.checks.tick();
-    this.removals.tick();
-    this.closeUnusedAlarms();
+  /** Called with each tick, and after the jobs have stopped. */
+  closeUnusedAlarms(): void {
+    for (const [replica, alarm] of this.alarms) {
+      if (this.job.holds(replica)) continue;
+      alarm.close();
+      this.alarms.delete(replica);
+    }
   }
 
-  stop(): void {
-    this.checks.stop();
-    this.removals.stop();
-    this.closeUnusedAlarms();
-  }
-
-  private async removeDue(replica: Replica): Promise<void> {
+  private async removeDue(pass: Pass, replica: Replica): Promise<void> {
     const { clock, trimming } = this.options;
-    while (this.leads(replica)) {
+    while (!pass.isCancelled) {
       const command = this.due(replica) ?? trimming.due(replica);
       if (command === undefined) return this.alarmOf(replica).setToNextExpiry();
       // A command that is rejected now, for example while a namespace starts to move, may succeed at the next tick.
-      if ((await submitStep(clock, replica, { command })).kind === 'rejected') return;
+      unlessRejected(await submitStep(clock, replica, { command }));
     }
   }
 
@@ -77,21 +86,9 @@ export class Retention {
   }
 
   private alarmOf(replica: Replica): ExpiryAlarm {
-    const onDue = (): void => this.removals.start(replica);
+    const onDue = (): void => this.job.wake(replica);
     const alarm = this.alarms.get(replica) ?? new ExpiryAlarm(replica, { ...this.options, onDue });
     this.alarms.set(replica, alarm);
     return alarm;
-  }
-
-  private leads(replica: Replica): boolean {
-    return this.removals.holds(replica) && replica.isReadyLeader;
-  }
-
-  private closeUnusedAlarms(): void {
-    for (const [replica, alarm] of this.alarms) {
-      if (this.leads(replica)) continue;
-      alarm.close();
-      this.alarms.delete(replica);
-    }
   }
 }

@@ -2,7 +2,10 @@ import { META_NAMESPACES } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
 import type { DirectoryChange, NodePart } from '../../cluster/node-part';
 import type { Replica } from '../../group/replica';
-import { ReplicaJobs } from '../../group/replica-jobs';
+import { pauseAfter } from '../../jobs/pace';
+import type { Pass } from '../../jobs/pass';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
+import { ledReplicas } from '../../jobs/subjects';
 import { GroupReview, type NewReviewer, type Reviewer } from './group-review';
 
 /** The sweeps of all groups together take this share of the node's time. */
@@ -14,16 +17,19 @@ const LONGEST_REST_MS = 250;
 export class Reviews implements NodePart {
   private readonly kinds: NewReviewer[] = [];
   private readonly groups = new Map<Replica, GroupReview>();
-  private readonly jobs: ReplicaJobs;
+  private readonly job: ScheduledJob<Replica>;
 
-  constructor(private readonly context: Pick<NodeContext, 'clock' | 'directory' | 'driver' | 'onWarning'>) {
-    this.jobs = new ReplicaJobs(context, (replica) =>
-      this.reviewDue(replica).catch((error: unknown) => {
-        // The failed step may have skipped namespaces.
-        this.end(replica);
-        throw error;
-      }),
-    );
+  constructor(private readonly context: Pick<NodeContext, 'clock' | 'directory' | 'driver' | 'jobs'>) {
+    this.job = context.jobs.add({
+      name: 'review',
+      ...ledReplicas(context.driver),
+      work: (pass, replica) =>
+        this.reviewDue(pass, replica).catch((error: unknown) => {
+          // The failed step may have skipped namespaces.
+          this.end(replica);
+          throw error;
+        }),
+    });
   }
 
   /** Call it before the first tick. The result returns the reviewer of a replica, while that leads its group. */
@@ -39,31 +45,23 @@ export class Reviews implements NodePart {
   tick(): void {
     for (const [replica, group] of this.groups)
       if (!group.isCurrent || this.context.driver.get(replica.group) !== replica) this.end(replica);
-    this.jobs.tick();
+    this.job.tick();
   }
 
   directoryChanged(change: DirectoryChange): void {
     for (const name of configuredNames(change)) for (const group of this.groups.values()) group.add(name);
   }
 
-  stop(): void {
-    this.jobs.stop();
-  }
-
-  private async reviewDue(replica: Replica): Promise<void> {
-    if (!replica.isReadyLeader) return;
+  private async reviewDue(pass: Pass, replica: Replica): Promise<void> {
     const { clock, directory } = this.context;
     const group = this.groups.get(replica) ?? new GroupReview(replica, directory, this.kinds);
     this.groups.set(replica, group);
     let restUntilMs = -Infinity;
-    while (group.isCurrent && this.jobs.holds(replica)) {
+    while (group.isCurrent) {
       group.reviewChanges();
       if (group.isSweeping && clock.monotonicMs() >= restUntilMs) restUntilMs = this.sweepPage(group);
       if (!group.hasChanges && !group.isSweeping) return;
-      await new Promise<void>((resolve) => {
-        if (group.hasChanges) clock.soon(resolve);
-        else clock.after(Math.max(1, restUntilMs - clock.monotonicMs()), resolve);
-      });
+      await (group.hasChanges ? pass.nextTurn() : pass.sleep(Math.max(1, restUntilMs - clock.monotonicMs())));
     }
   }
 
@@ -74,7 +72,7 @@ export class Reviews implements NodePart {
     group.continueSweep();
     const tookMs = clock.monotonicMs() - startMs;
     const sweeping = [...this.groups.values()].filter(({ isSweeping }) => isSweeping).length;
-    return startMs + Math.min(LONGEST_REST_MS, (tookMs * sweeping) / SWEEP_TIME_SHARE);
+    return startMs + pauseAfter(tookMs, { factor: sweeping / SWEEP_TIME_SHARE, longestMs: LONGEST_REST_MS });
   }
 
   private end(replica: Replica): void {

@@ -1,11 +1,14 @@
-import { type CommandOutcome, StateError } from '#contracts';
+import type { CommandOutcome } from '#contracts';
 import { readRewind, rewindingNamespaces, waitsForRewinds } from '#state-machine';
 import { moved } from '../../errors';
 import type { NextStage, Proposal, Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
-import type { ReplicaJobs } from '../../group/replica-jobs';
-import { pauseAfter } from '../../group/step-pace';
+import { type Pace, STEP_PACE } from '../../jobs/pace';
+import type { Pass } from '../../jobs/pass';
 import { RewindSteps, type RewindStepsOptions } from './rewind-steps';
+
+/** Clients wait for a rewind, so it pauses less than other work. */
+const PACE: Pace = { ...STEP_PACE, factor: 1 };
 
 /**
  * The rewinds of one group, at its leader. As a stage, it makes the router repeat the writes of their namespaces. The
@@ -18,8 +21,12 @@ export class GroupRewinds implements Stage {
   constructor(
     private readonly options: RewindStepsOptions,
     private readonly replica: Replica,
-    private readonly jobs: Pick<ReplicaJobs, 'holds' | 'start'>,
+    private readonly onBegun: () => void,
   ) {}
+
+  get isDue(): boolean {
+    return this.running.size > 0 || this.stored().length > 0;
+  }
 
   admit(proposal: Proposal, next: NextStage): Promise<CommandOutcome> | undefined {
     const { command } = proposal;
@@ -31,31 +38,31 @@ export class GroupRewinds implements Stage {
     return next(proposal).finally(() => {
       this.beginning.delete(ns);
       this.add(ns);
-      this.jobs.start(this.replica);
+      this.onBegun();
     });
   }
 
   /** Takes steps of all rewinds in turn, so that a large one delays no other. A failed one continues at the next call. */
-  async run(): Promise<void> {
+  async run(pass: Pass): Promise<void> {
     for (let hasProgressed = true; hasProgressed;) {
       hasProgressed = false;
-      if (this.isLeading) for (const ns of rewindingNamespaces(this.replica.store)) this.add(ns);
-      for (const [ns, steps] of this.running) if (await this.advance(ns, steps)) hasProgressed = true;
+      if (!pass.isCancelled) for (const ns of this.stored()) this.add(ns);
+      for (const [ns, steps] of this.running) if (await this.advance(pass, ns, steps)) hasProgressed = true;
     }
   }
 
-  private get isLeading(): boolean {
-    return this.replica.isReadyLeader && this.jobs.holds(this.replica);
+  private stored(): readonly string[] {
+    return this.replica.isReadyLeader ? [...rewindingNamespaces(this.replica.store)] : [];
   }
 
   private add(ns: string): void {
     if (!this.running.has(ns)) this.running.set(ns, new RewindSteps(this.options, this.replica, ns));
   }
 
-  private async advance(ns: string, steps: RewindSteps): Promise<boolean> {
+  private async advance(pass: Pass, ns: string, steps: RewindSteps): Promise<boolean> {
     const { replica } = this;
     const { clock } = this.options;
-    const rewind = this.isLeading && replica.proposals.accepts(ns) && readRewind(replica.store, ns);
+    const rewind = !pass.isCancelled && replica.proposals.accepts(ns) && readRewind(replica.store, ns);
     if (!rewind) {
       steps.releaseRoom();
       this.running.delete(ns);
@@ -66,14 +73,13 @@ export class GroupRewinds implements Stage {
     try {
       await steps.take(rewind);
     } catch (error) {
-      if (!(error instanceof StateError)) throw error;
+      pass.tolerate(error);
       steps.releaseRoom();
       return false;
     }
-    const tookMs = clock.monotonicMs() - startMs;
-    // Clients wait for a rewind, so it pauses less than background work.
-    const pauseMs = Math.min(tookMs, pauseAfter({ tookMs, others: replica.applied - startIndex - 1 }));
-    if (pauseMs > 0) await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
+    const hasOtherWrites = replica.applied > startIndex + 1;
+    // After a cancellation, the next turn releases the room.
+    if (hasOtherWrites) await pass.rest(startMs, PACE).catch(pass.tolerate);
     return true;
   }
 }

@@ -2,7 +2,7 @@ import type { Quota } from '../../cluster/documents';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import type { Replica } from '../../group/replica';
-import { ReplicaJobs } from '../../group/replica-jobs';
+import { heldReplicas } from '../../jobs/subjects';
 import type { NamespaceOperations } from '../namespaces/namespace-operations';
 import type { LogCopies } from '../reservations/log-copies';
 import { GroupRewinds } from './group-rewinds';
@@ -21,15 +21,19 @@ export function rewindsPart(
 ): RewindsPart {
   const quotaOf = (ns: string): Quota => ({ ...defaultQuota, ...namespaces.settings(ns)?.quota });
   const groups = new WeakMap<Replica, GroupRewinds>();
-  const jobs = new ReplicaJobs(context, async (replica) => groups.get(replica)?.run());
+  const job = context.jobs.add({
+    name: 'rewind',
+    // A former leader still has to release the room of its rewinds.
+    ...heldReplicas(context.driver),
+    isDue: (replica) => groups.get(replica)?.isDue === true,
+    work: async (pass, replica) => groups.get(replica)?.run(pass),
+  });
   return {
     operations: new RewindRequests(context),
     stage: (replica) => {
-      const rewinds = new GroupRewinds({ ...context, copies, quotaOf }, replica, jobs);
+      const rewinds = new GroupRewinds({ ...context, copies, quotaOf }, replica, () => job.wake(replica));
       groups.set(replica, rewinds);
       return rewinds;
     },
-    tick: () => jobs.tick(),
-    stop: () => jobs.stop(),
   };
 }

@@ -4,29 +4,28 @@ import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { ruleOf } from '../../group/command-rules';
 import type { Replica } from '../../group/replica';
-import { ReplicaJobs } from '../../group/replica-jobs';
+import { submitStep } from '../../jobs/steps';
+import { ledReplicas } from '../../jobs/subjects';
 import { RULES_LEVEL } from '../../protocol/levels';
-
-const BEGIN_TIMEOUT_MS = 5_000;
 
 /**
  * Begins the newest rules that all nodes support in a group's log, before the first command that they apply to. A group
  * with data doesn't wait for such a command, because pools and lists need its index of runs.
  */
 export function rulesPart(context: NodeContext): NodePart {
-  const { directory, clock } = context;
+  const { directory, driver, jobs, clock } = context;
   const begun = new WeakSet<Replica>();
-  const jobs = new ReplicaJobs(context, async (replica) => {
-    if (begun.has(replica) || !replica.isReadyLeader || directory.commandLevel < RULES_LEVEL) return;
-    if (replica.group === META_GROUP || readRules(replica.reader) === Rules.budget)
-      return void begun.add(replica);
-    if (hasRunIndex(replica.reader)) return;
-    const command = { kind: 'rules', version: Rules.budget } as const;
-    await replica.proposals.submit({ command, deadlineMs: clock.monotonicMs() + BEGIN_TIMEOUT_MS });
+  jobs.add({
+    name: 'rules',
+    ...ledReplicas(driver),
+    isDue: (replica) => !begun.has(replica) && directory.commandLevel >= RULES_LEVEL,
+    work: async (_, replica) => {
+      if (replica.group === META_GROUP || readRules(replica.reader) === Rules.budget) begun.add(replica);
+      else if (!hasRunIndex(replica.reader))
+        await submitStep(clock, replica, { command: { kind: 'rules', version: Rules.budget } });
+    },
   });
   return {
-    tick: () => jobs.tick(),
-    stop: () => jobs.stop(),
     stage: (replica) => {
       let hasNewest = replica.group === META_GROUP;
       let beginning: Promise<unknown> | undefined;

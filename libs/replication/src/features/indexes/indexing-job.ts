@@ -1,30 +1,30 @@
 import type { NodeContext } from '../../cluster/node-context';
-import type { NodePart } from '../../cluster/node-part';
 import { isNoRoom } from '../../disk/no-room';
 import type { Replica } from '../../group/replica';
-import { ReplicaJobs } from '../../group/replica-jobs';
-import { pauseAfter } from '../../group/step-pace';
+import { STEP_PACE } from '../../jobs/pace';
+import type { Pass } from '../../jobs/pass';
 import { submitStep } from '../../jobs/steps';
+import { ledReplicas } from '../../jobs/subjects';
 import type { LogCopies } from '../reservations/log-copies';
 import type { Reviews } from '../reviews/reviews';
 import { FieldIndexing, type IndexStep, ROUND_NAMESPACES } from './field-indexing';
 import { IndexRoom } from './index-room';
 
 /** Builds and removes the field indexes of the groups that this node leads, in rounds of bounded work. */
-export function indexesPart(
+export function addIndexing(
   context: NodeContext,
   settings: { readonly indexRowsPerStep: number },
   copies: LogCopies,
   reviews: Reviews,
-): NodePart {
-  const { directory, writer } = context;
+): void {
+  const { directory, driver, jobs, writer } = context;
   const options = { directory, rowsPerStep: settings.indexRowsPerStep, refreshed: () => writer.refreshed() };
   const indexingOf = reviews.register((replica) => new FieldIndexing(replica, options));
-  const jobs: ReplicaJobs = new ReplicaJobs(context, async (replica) => {
-    const run = { replica, room: new IndexRoom(replica, copies, context), waiting: new Set<string>() };
+  const work = async (pass: Pass, replica: Replica): Promise<void> => {
+    const run = { pass, replica, room: new IndexRoom(replica, copies, context), waiting: new Set<string>() };
     try {
       // On a full disk, one tick must not request room for all namespaces.
-      while (jobs.holds(replica) && run.waiting.size < ROUND_NAMESPACES) {
+      while (!pass.isCancelled && run.waiting.size < ROUND_NAMESPACES) {
         const round = (await indexingOf(replica)?.due(run.waiting)) ?? [];
         if (round.length === 0) return;
         await takeRound(context, run, round);
@@ -32,12 +32,13 @@ export function indexesPart(
     } finally {
       run.room.releaseAll();
     }
-  });
-  return { tick: () => jobs.tick(), stop: () => jobs.stop() };
+  };
+  jobs.add({ name: 'field_indexes', ...ledReplicas(driver), work });
 }
 
 /** The steps of one replica that follow a tick. */
 interface IndexRun {
+  readonly pass: Pass;
   readonly replica: Replica;
   readonly room: IndexRoom;
   /** Namespaces without room, or with a rejected command. Others continue, and these try again in the next run. */
@@ -46,7 +47,7 @@ interface IndexRun {
 
 async function takeRound(
   { clock }: NodeContext,
-  { replica, room, waiting }: IndexRun,
+  { pass, replica, room, waiting }: IndexRun,
   round: readonly IndexStep[],
 ): Promise<void> {
   const takeStep = async (command: IndexStep): Promise<void> => {
@@ -56,15 +57,16 @@ async function takeRound(
     const outcome = await submitStep(clock, replica, { command, copiedBytes });
     if (outcome.kind === 'rejected') waiting.add(command.ns);
     room.releaseIfBuilt(command.ns);
-    const step = { tookMs: clock.monotonicMs() - startMs, others: replica.applied - from - round.length };
-    const pauseMs = command.kind === 'build' ? pauseAfter(step) : 0;
-    if (pauseMs > 0) await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
+    // A build on an idle group runs without pauses.
+    const hasOtherWrites = replica.applied > from + round.length;
+    if (command.kind === 'build' && hasOtherWrites) await pass.rest(startMs, STEP_PACE);
   };
   // All steps must end before the run releases their room.
   const results = await Promise.allSettled(round.map(takeStep));
   for (const [at, result] of results.entries()) {
     if (result.status === 'fulfilled') continue;
     if (!isNoRoom(result.reason)) throw result.reason;
+    pass.tolerate(result.reason);
     waiting.add(round[at]!.ns);
   }
 }
