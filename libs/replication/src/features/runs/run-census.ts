@@ -1,5 +1,7 @@
 import type { NodeContext } from '../../cluster/node-context';
 import type { Replica } from '../../group/replica';
+import type { Pass } from '../../jobs/pass';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
 import type { Reviews } from '../reviews/reviews';
 import { addCounts, NO_BACKLOG, type RunBacklog, UnfinishedRuns } from './unfinished-runs';
 
@@ -13,46 +15,44 @@ const WAIT_MS = 250;
 /** Counts the unfinished runs of the groups that this node leads. Only a report starts a scan. */
 export class RunCensus {
   private readonly runsOf: (replica: Replica) => UnfinishedRuns | undefined;
-  private scanning: Promise<void> | undefined;
+  private readonly job: ScheduledJob;
   private restUntilMs = -Infinity;
-  private cancelPause: (() => void) | undefined;
-  private isStopped = false;
 
   constructor(
-    private readonly context: Pick<NodeContext, 'clock' | 'driver' | 'onWarning'>,
+    private readonly context: Pick<NodeContext, 'clock' | 'driver' | 'jobs'>,
     private readonly reviews: Reviews,
   ) {
     this.runsOf = reviews.register((replica) => new UnfinishedRuns(replica));
+    this.job = context.jobs.add({
+      name: 'run_census',
+      isOnRequest: true,
+      work: (pass) => this.scanAll(pass),
+    });
   }
 
   async report(): Promise<RunBacklog> {
-    const { clock, driver, onWarning } = this.context;
+    const { clock, driver } = this.context;
     this.reviews.tick();
-    const scanning = (this.scanning ??= this.scanAll()
-      .catch((error: Error) => onWarning('could not count the runs; their metrics are out of date', error))
-      .finally(() => (this.scanning = undefined)));
+    if (!this.job.isRunning()) this.job.wake();
     // A scan that rests will not end soon.
     if (this.restUntilMs <= clock.monotonicMs())
-      await new Promise<void>((resolve) => void scanning.then(clock.after(WAIT_MS, resolve)).then(resolve));
+      await new Promise<void>(
+        (resolve) => void this.job.settled().then(clock.after(WAIT_MS, resolve)).then(resolve),
+      );
     return [...driver.all()]
       .flatMap((replica) => this.runsOf(replica)?.backlog ?? [])
       .reduce<RunBacklog>(joined, NO_BACKLOG);
   }
 
-  stop(): void {
-    this.isStopped = true;
-    this.cancelPause?.();
-  }
-
-  private async scanAll(): Promise<void> {
+  private async scanAll(pass: Pass): Promise<void> {
     const { clock, driver } = this.context;
     for (const replica of [...driver.all()]) {
       const runs = this.runsOf(replica);
       if (runs === undefined) continue;
       const steps = runs.scan();
-      for (let isDone = false; !isDone && !this.isStopped;) {
-        await this.pause();
-        if (this.isStopped || driver.get(replica.group) !== replica || this.runsOf(replica) !== runs) break;
+      for (let isDone = false; !isDone;) {
+        await pass.sleep(Math.max(0, this.restUntilMs - clock.monotonicMs()));
+        if (driver.get(replica.group) !== replica || this.runsOf(replica) !== runs) break;
         const startMs = clock.monotonicMs();
         do isDone = steps.next().done === true;
         while (!isDone && clock.monotonicMs() - startMs < SLICE_MS);
@@ -60,12 +60,6 @@ export class RunCensus {
         this.restUntilMs = Math.max(this.restUntilMs, startMs - BURST_MS / TIME_SHARE) + tookMs / TIME_SHARE;
       }
     }
-  }
-
-  private pause(): Promise<void> {
-    const { clock } = this.context;
-    const restMs = Math.max(0, this.restUntilMs - clock.monotonicMs());
-    return new Promise((resolve) => (this.cancelPause = clock.after(restMs, resolve)));
   }
 }
 

@@ -39,6 +39,5 @@ export function runMetricsPart(context: NodeContext, reviews: Reviews): RunMetri
           if (isFinal && UNFINISHED_STATUSES.some((one) => one === before)) outcomes[status] += 1;
         }
     },
-    stop: () => census.stop(),
   };
 }
