@@ -43,7 +43,6 @@ export class RocksCheckpointDraft extends ValueReader implements CheckpointDraft
       throw toStateError(checkpoint, error);
     }
     const rocks = await RocksStateStore.open(folder, { memory, create: false, reportedLocation: checkpoint });
-    await rocks.compaction.stop();
     return new RocksCheckpointDraft(new PackedStateStore(rocks), folder, memory);
   }
 

@@ -3,24 +3,23 @@ import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { SimJobs } from '#testkit';
 import { DEFAULT_STATE_MEMORY } from './rocks-options';
 import { RocksStateStore } from './rocks-state-store';
 
 const folder = mkdtempSync(join(tmpdir(), 'deletion-compaction-'));
 afterAll(() => rmSync(folder, { recursive: true }));
-afterEach(() => jest.useRealTimers());
+const simJobs = new SimJobs();
+const jobs = { jobs: simJobs, keyOf: () => 'group 1' };
+afterEach(() => expect(simJobs.warnings).toEqual([]));
 
 async function shrunk(store: RocksStateStore, bytes: number): Promise<void> {
-  while (store.bytes() >= bytes) {
-    jest.advanceTimersToNextTimer();
-    await nextTurn();
-  }
+  while (store.bytes() >= bytes) await simJobs.advance(500);
 }
 
 test('an idle state shrinks after most of its rows are deleted, also after a restart', async () => {
-  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick'] });
-  const open = (create: boolean) => RocksStateStore.open(folder, { memory: DEFAULT_STATE_MEMORY, create });
+  const open = (create: boolean) =>
+    RocksStateStore.open(folder, { memory: DEFAULT_STATE_MEMORY, create, jobs });
   const keys = Array.from({ length: 25_000 }, (_, at) => Buffer.from(`row ${at}`));
   const value = randomBytes(32);
   let store = await open(true);
@@ -46,7 +45,6 @@ test.each([
   { disk: 'lacks room for a copy', isLow: false, isAwaited: true, rows: 40, keptOf4: 3 },
   { disk: 'is nearly full', isLow: true, isAwaited: false, rows: 16, keptOf4: 3 },
 ])('a few large rows are freed if the disk $disk', async ({ isLow, isAwaited, rows, keptOf4 }) => {
-  jest.useFakeTimers({ doNotFake: ['setImmediate', 'nextTick'] });
   const disk = {
     isLow: () => isLow,
     isAwaited: () => isAwaited,
@@ -54,7 +52,7 @@ test.each([
     marginBytes: () => 0,
     reserve: { bytes: 0, release: () => Promise.resolve() },
   };
-  const options = { memory: DEFAULT_STATE_MEMORY, create: true, disk };
+  const options = { memory: DEFAULT_STATE_MEMORY, create: true, disk, jobs };
   const store = await RocksStateStore.open(join(folder, `large-${rows}-${keptOf4}`), options);
   const keys = Array.from({ length: rows }, (_, at) => Buffer.from(`row ${at}`));
   store.write({ puts: keys.map((key) => [key, randomBytes(1e6)] as const), deletes: [] });

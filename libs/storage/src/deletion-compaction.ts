@@ -1,6 +1,7 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { RocksDatabase } from '@harperfast/rocksdb-js';
+import { type Pass, pauseAfter, type ScheduledJob } from '#replication';
 import { spaceOf } from '#volume';
+import { inTurn, type StateJobs, WHOLE_STATE_PACE } from './state-jobs';
 
 const MIB = 1_048_576;
 const CHECK_MS = 2_000;
@@ -12,8 +13,6 @@ const DEAD_SHARE = { usual: 1 / 2, awaited: 1 / 16 };
 const QUIET_GROWTH = 0.001;
 /** A larger state takes more than seconds, so it is only compacted if the disk lacks room. */
 const MAX_BYTES = 1024 * MIB;
-/** Pause after a compaction, as a multiple of its duration. */
-const PAUSE_FACTOR = 4;
 /** Upper estimates of the output of one compaction. */
 const MOST_WRITTEN = { tableBytes: 150 * MIB, blobBytes: 4096 * MIB };
 /** Values from 2 KiB on are in blob files. Each compaction moves the live ones out of the oldest quarter of these files. */
@@ -22,15 +21,6 @@ const BLOB_PASSES = 4;
 const BLOB_FILE_BYTES = 256 * MIB;
 /** No row has these keys, and all rows are between them. */
 const OUTER_KEYS = [Uint8Array.of(0), Uint8Array.of(0xff)];
-
-let lastTurn: Promise<unknown> = Promise.resolve();
-
-/** The states of a process take turns: they share the free space, and each compaction blocks a thread of libuv's pool. */
-export function inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-  const turn = lastTurn.then(work);
-  lastTurn = turn.catch(() => undefined);
-  return turn;
-}
 
 export interface DiskSpace {
   /** Whether the disk is nearly full. */
@@ -47,6 +37,9 @@ export interface DiskSpace {
 
 export interface DeletionCompactionOptions {
   readonly disk: DiskSpace | undefined;
+  /** Without it, the state is only compacted on request. */
+  readonly jobs: StateJobs | undefined;
+  readonly toError: (cause: unknown) => Error;
   /** Reads all rows in steps, and yields the bytes of each step. */
   readonly readRows: (stepBytes: number) => Iterable<number>;
 }
@@ -65,10 +58,8 @@ export function compactionBytesOf({
  * compacts only after further writes, so a node that is idle or refuses writes would keep these rows indefinitely.
  */
 export class DeletionCompaction {
-  private readonly timer: NodeJS.Timeout;
+  private readonly job: ScheduledJob | undefined;
   private running: Promise<unknown> | undefined;
-  private isStopped = false;
-  private notBeforeMs = 0;
   private deletions = 0;
   /** The dead data that the last compaction could not remove, for example because an open read needs it. */
   private readonly left = { deletions: 0, garbageBytes: 0 };
@@ -77,8 +68,7 @@ export class DeletionCompaction {
     private readonly database: RocksDatabase,
     private readonly options: DeletionCompactionOptions,
   ) {
-    // Nothing depends on this work, and reads and writes report the errors of the database.
-    this.timer = setInterval(() => void this.check().catch(() => undefined), CHECK_MS).unref();
+    this.job = options.jobs && this.addJob(options.jobs);
   }
 
   get workingBytes(): number {
@@ -87,24 +77,38 @@ export class DeletionCompaction {
 
   /** Waits for the range of keys that is being compacted, which can't be cancelled. */
   async stop(): Promise<void> {
-    this.isStopped = true;
-    clearInterval(this.timer);
-    await this.running;
+    this.job?.stop();
+    await Promise.allSettled([this.running]);
   }
 
-  /** Compacts now, if that leaves `keptBytes` free. The caller has the turn. */
-  async run(keptBytes = 0): Promise<void> {
-    if (!this.isStopped) await (this.running = this.compact(keptBytes).catch(() => undefined));
+  /** Compacts now, if that leaves `keptBytes` free. The pass has the turn, and is cancelled before the state closes. */
+  async run(pass: Pass, keptBytes = 0): Promise<void> {
+    pass.throwIfCancelled();
+    await (this.running = this.compact(pass, keptBytes).catch((cause: unknown) => {
+      throw this.options.toError(cause);
+    }));
   }
 
-  private async check(): Promise<void> {
-    if (performance.now() < this.notBeforeMs || !this.isDue()) return;
-    this.notBeforeMs = Infinity;
-    await inTurn(async () => {
-      const startMs = performance.now();
-      await this.run();
-      this.notBeforeMs = performance.now() + PAUSE_FACTOR * (performance.now() - startMs);
+  private addJob({ jobs, keyOf }: StateJobs): ScheduledJob {
+    const { clock } = jobs;
+    const work = async (pass: Pass): Promise<void> => {
+      // Not a test for each tick, because it compares the deletions of two passes.
+      if (!this.isDue()) return;
+      await inTurn(pass, () => {
+        const startMs = clock.monotonicMs();
+        return this.run(pass).finally(() =>
+          job.startIn(pauseAfter(clock.monotonicMs() - startMs, WHOLE_STATE_PACE)),
+        );
+      });
+    };
+    const job = jobs.add({
+      name: 'deletion_compaction',
+      keyOf,
+      work,
+      pace: { shortestMs: CHECK_MS },
+      freesSpace: true,
     });
+    return job;
   }
 
   private isDue(): boolean {
@@ -127,14 +131,14 @@ export class DeletionCompaction {
     return isQuiet && deadShare >= leastShare && isWorthwhile;
   }
 
-  private async compact(keptBytes: number): Promise<void> {
-    const makeRoomFor = (bytes: number): Promise<boolean> => this.makeRoomFor(bytes, keptBytes);
+  private async compact(pass: Pass, keptBytes: number): Promise<void> {
+    const makeRoomFor = (bytes: number): Promise<boolean> => this.makeRoomFor(pass, bytes, keptBytes);
     // A write that finds the disk full interrupts the whole state.
     if (!(await makeRoomFor(this.workingBytes + this.property('cur-size-all-mem-tables')))) return;
     await this.database.flush();
     const { deletions } = this.rows();
-    await this.compactRanges(false);
-    for (let pass = 0; pass < BLOB_PASSES && !this.isStopped; pass++) {
+    await this.compactRanges(pass, false);
+    for (let round = 0; round < BLOB_PASSES; round++) {
       const { tableBytes, blobBytes, garbageBytes } = this.sizes();
       if (garbageBytes <= (tableBytes + blobBytes) / 16) break;
       const isAtOnce = await makeRoomFor(
@@ -143,7 +147,7 @@ export class DeletionCompaction {
       if (!isAtOnce && !(await makeRoomFor(this.workingBytes))) return;
       // RocksDB skips the files of its last level unless a newer file overlaps them.
       if (!isAtOnce) for (const key of OUTER_KEYS) this.database.removeSync(key);
-      await this.compactRanges(isAtOnce);
+      await this.compactRanges(pass, isAtOnce);
     }
     // Rows that were deleted in the meantime are due at the next check.
     this.left.deletions = this.rows().deletions === deletions ? deletions : 0;
@@ -151,31 +155,37 @@ export class DeletionCompaction {
   }
 
   /** Compacts about one table file at a time. With `bottommost`, the binding moves the live values of all blob files. */
-  private async compactRanges(bottommost: boolean): Promise<void> {
+  private async compactRanges(pass: Pass, bottommost: boolean): Promise<void> {
     const lastLevel = this.database.getDBProperty('rocksdb.sstables')?.split('--- level').at(-1) ?? '';
     const ends = [...lastLevel.matchAll(/ \.\. '([0-9A-F]+)'/g)].map(([, hex = '']) =>
       Buffer.from(hex, 'hex'),
     );
     let start: Uint8Array | undefined;
-    for (const end of [...ends.slice(0, -1), undefined]) {
-      if (this.isStopped) return;
+    for (const [at, end] of [...ends.slice(0, -1), undefined].entries()) {
+      pass.throwIfCancelled();
+      pass.progress = `${at} of ${ends.length || 1} table files`;
       await this.database.compact({ bottommost, ...(start && { start }), ...(end && { end }) });
       start = end && Uint8Array.of(...end, 0);
     }
   }
 
   /** Returns whether this estimate fits on the disk, or else all live rows, which no compaction exceeds. */
-  private async makeRoomFor(bytes: number, keptBytes: number): Promise<boolean> {
+  private async makeRoomFor(pass: Pass, bytes: number, keptBytes: number): Promise<boolean> {
     const { disk, readRows } = this.options;
+    pass.reason = undefined;
     const freeBytes = (await spaceOf(this.database.path)).freeBytes - MIB - keptBytes;
+    pass.throwIfCancelled();
     if (bytes < freeBytes) return true;
     const roomBytes = freeBytes + (keptBytes > 0 ? 0 : (disk?.reserve.bytes ?? 0));
     let liveBytes = 0;
     for (const stepBytes of readRows(MIB / 4)) {
       if ((liveBytes += stepBytes) > roomBytes) break;
-      await nextTurn();
+      await pass.nextTurn();
     }
-    if (Math.min(bytes, liveBytes) > roomBytes || this.isStopped) return false;
+    if (Math.min(bytes, liveBytes) > roomBytes) {
+      pass.reason = 'the disk has no room for a compaction';
+      return false;
+    }
     if (liveBytes > freeBytes) await disk?.reserve.release();
     return true;
   }

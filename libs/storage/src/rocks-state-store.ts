@@ -14,6 +14,7 @@ import { openDatabase } from './open-database';
 import type { ReadOnlyClone } from './read-only-clone';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
 import { copyOf, NO_SNAPSHOT, ROCKS_DATA_FILE, type StateMemory } from './rocks-options';
+import type { StateJobs } from './state-jobs';
 import { noteUnclosed, releaseUnclosed } from './unclosed-databases';
 import { WriteHung } from './write-thread';
 
@@ -64,6 +65,7 @@ interface OpenOptions {
   readonly readOnly?: boolean;
   readonly reportedLocation?: string;
   readonly disk?: DiskSpace | undefined;
+  readonly jobs?: StateJobs | undefined;
   readonly onCorruption?: ((error: StateCorruption) => void) | undefined;
 }
 
@@ -98,9 +100,10 @@ export class RocksStateStore implements StateStore {
   ) {
     this.compaction = new DeletionCompaction(database, {
       disk: options.disk,
+      jobs: options.jobs,
+      toError: (cause) => toStateError(location, cause),
       readRows: (stepBytes) => this.readRows(stepBytes),
     });
-    if (options.readOnly === true) void this.compaction.stop();
   }
 
   /**

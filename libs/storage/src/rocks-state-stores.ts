@@ -3,6 +3,8 @@ import { mkdir, readdir, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import type { GroupId } from '#contracts';
 import {
+  type Jobs,
+  keyOfGroup,
   type NextGeneration,
   type RowMeter,
   StateCorruption,
@@ -24,6 +26,7 @@ import { PackedStateStore } from './packed-state-store';
 import { DEFAULT_STATE_MEMORY, type StateMemory } from './rocks-options';
 import { limitCache, RocksStateStore } from './rocks-state-store';
 import { RocksRowMeter } from './row-meter';
+import { standaloneJobs } from './state-jobs';
 import { isUnclosedByFullDisk, linkUnclosed, releaseUnclosed } from './unclosed-databases';
 import { collectionBytesOf, ValueFiles } from './values/value-files';
 import { ValueReader } from './values/value-reader';
@@ -52,6 +55,8 @@ export class RocksStateStores implements StateStores {
   private readonly folder: string;
   private readonly memory: StateMemory;
   onCorruption: StateStores['onCorruption'];
+  /** Runs the background work of the states that are opened afterwards. A node sets its own. */
+  jobs: Jobs | undefined;
   private readonly opened = new Map<ValueStateStore, GroupId>();
 
   constructor(private readonly options: RocksStateStoresOptions) {
@@ -214,14 +219,15 @@ export class RocksStateStores implements StateStores {
     const { memory } = this;
     const onCorruption = (error: StateCorruption): void => this.onCorruption?.(group, error);
     const { disk, onHung } = this.options;
-    const rocks = await RocksStateStore.open(location, { memory, onCorruption, create, disk });
+    const jobs = { jobs: this.jobs ?? standaloneJobs(), keyOf: () => keyOfGroup(group) };
+    const rocks = await RocksStateStore.open(location, { memory, onCorruption, create, disk, jobs });
     const packed = new PackedStateStore(rocks);
     const thread = backgroundWriter(resolve(location), memory, onHung);
     const tables = new BufferedStateStore(packed, {
       ...thread,
       start: (writes) => thread.start(packed.packed(writes)),
     });
-    const store = new ValueStateStore(tables, rocks, new ValueFiles(location, onCorruption), disk);
+    const store = new ValueStateStore(tables, rocks, new ValueFiles(location, onCorruption), disk, jobs);
     this.opened.set(store, group);
     return store;
   }

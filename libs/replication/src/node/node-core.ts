@@ -230,13 +230,15 @@ export class NodeCore implements NodePart {
   }
 
   private newJobs(): Jobs {
-    const { clock, log, observer, onFatal } = this.settings;
-    return new Jobs({
+    const { clock, log, stores, scratch, observer, onFatal } = this.settings;
+    const jobs = new Jobs({
       clock,
       isDiskLow: () => log.space() === 'low',
       onWarning: (what, error) => observer.warning(what, error),
       onFatal,
     });
+    stores.jobs = scratch.jobs = jobs;
+    return jobs;
   }
 
   private newDamagedGroups(): DamagedGroups {

@@ -25,9 +25,13 @@ import type { EntryName } from '../group/entry-name';
 import type { TimeObserver } from '../features/time/time-part';
 import type { ReplicaLimits } from '../group/replica-settings';
 import type { WriteTracer } from '../group/write-tracer';
+import type { Jobs } from '../jobs/jobs';
 import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
 import type { BalancerMode } from '../protocol/balance-reports';
 import type { HeavyCaller } from '../protocol/node-status';
+
+/** The node sets `jobs` before it opens a state, so that it runs and reports their background work. */
+type StoresOfNode = StateStores & { jobs?: Jobs | undefined };
 
 export interface NodeOptions {
   readonly identity: NodeIdentity;
@@ -39,9 +43,9 @@ export interface NodeOptions {
   readonly snapshotPolicy: SnapshotPolicy;
   /** Returns a unique snapshot id; ids sort by time. */
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
-  readonly stores: StateStores;
+  readonly stores: StoresOfNode;
   /** Temporary states, in which named snapshots are rewritten. */
-  readonly scratch: StateStores;
+  readonly scratch: StoresOfNode;
   readonly network: Network;
   /** Sends requests to addresses outside of the peer links; absent on a single node. */
   readonly introductions: Introductions | undefined;

@@ -1,9 +1,9 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { StateStore } from '#replication';
+import { type Pass, pauseAfter, type ScheduledJob, type StateStore } from '#replication';
 import { spaceOf } from '#volume';
-import { type DiskSpace, inTurn } from '../deletion-compaction';
+import type { DiskSpace } from '../deletion-compaction';
 import type { Row } from '../derived-scan';
 import type { RocksStateStore } from '../rocks-state-store';
+import { inTurn, type StateJobs, WHOLE_STATE_PACE } from '../state-jobs';
 import { filesToEmpty, type FileUse, type Pressure, thatFit } from './collection-plan';
 import { DeadBytesCount } from './dead-bytes-count';
 import { LARGE_VALUE_BYTES, MARKER_KEY, storedBytesOf } from './reference';
@@ -14,14 +14,12 @@ const MIB = 1_048_576;
 const CHECK_MS = 1_000;
 /** The rows are counted again after this share of all values was deleted, so the cost of counting follows the changes. */
 const RECOUNT_SHARE = 1 / 32;
-/** Pause after a round, as a multiple of the time that counting took. */
-const PAUSE_FACTOR = 4;
 /** With less in RocksDB's blob files, nothing is migrated. Its own compactions remove the values that have moved. */
 const LEAST_BLOBS = { bytes: 8 * MIB, share: 1 / 16 };
 /** A round moves at most this many bytes before it removes their old files. */
 const ROUND = { bytes: 128 * MIB, share: 1 / 16 };
 
-export interface ValueCollectorOptions {
+export interface ValueCollectorOptions extends StateJobs {
   readonly reader: ValueReader;
   readonly tables: Pick<StateStore, 'flush'>;
   readonly rocks: Pick<RocksStateStore, 'blobBytes' | 'compaction'>;
@@ -39,9 +37,7 @@ export interface ValueCollectorOptions {
 export class ValueCollector {
   /** Set while the state lacks some of the rows that refer to its files. */
   isPaused = false;
-  private readonly timer: NodeJS.Timeout;
-  private isStopped = false;
-  private notBeforeMs = 0;
+  private readonly job: ScheduledJob;
   /** The dead bytes of each file, as of the last count. */
   private deadBytes: ReadonlyMap<number, number> | undefined;
   private deletedSinceCount = 0;
@@ -51,7 +47,14 @@ export class ValueCollector {
   private readonly emptied = new Map<number, () => boolean>();
 
   constructor(private readonly options: ValueCollectorOptions) {
-    this.timer = setInterval(() => void this.check(), CHECK_MS).unref();
+    this.job = options.jobs.add({
+      name: 'value_collection',
+      keyOf: options.keyOf,
+      isDue: () => !this.isPaused,
+      work: (pass) => this.collect(pass),
+      pace: { shortestMs: CHECK_MS },
+      freesSpace: true,
+    });
   }
 
   noteDeleted(bytes: number): void {
@@ -60,27 +63,30 @@ export class ValueCollector {
 
   /** A round in progress fails at its next step. */
   stop(): void {
-    this.isStopped = true;
-    clearInterval(this.timer);
+    this.job.stop();
   }
 
-  private async check(): Promise<void> {
-    const startMs = performance.now();
-    if (this.isPaused || startMs < this.notBeforeMs) return;
-    this.notBeforeMs = Infinity;
-    let costMs: number;
+  private async collect(pass: Pass): Promise<void> {
+    const { clock } = this.options.jobs;
+    const startMs = clock.monotonicMs();
+    // Moving values frees space, so only counting them and failed work delay the next pass.
+    let unproductiveMs = 0;
     try {
-      if (this.isCountDue()) await this.count();
-      costMs = performance.now() - startMs;
+      if (this.isCountDue()) {
+        await this.count(pass);
+        unproductiveMs = clock.monotonicMs() - startMs;
+      }
       await this.removeEmptied();
       let hasProgressed = true;
-      while (hasProgressed && this.plan().length > 0) hasProgressed = await inTurn(() => this.emptyFiles());
-      if (this.isMigrationDue()) await this.migrate();
-    } catch {
-      // Nothing depends on this work. Corruption was reported where it was found, and writes report a full disk.
-      costMs = performance.now() - startMs;
+      while (hasProgressed && this.plan().length > 0)
+        hasProgressed = await inTurn(pass, () => this.emptyFiles(pass));
+      if (this.isMigrationDue()) await this.migrate(pass);
+    } catch (error) {
+      unproductiveMs = clock.monotonicMs() - startMs;
+      throw error;
+    } finally {
+      if (unproductiveMs > 0) this.job.startIn(pauseAfter(unproductiveMs, WHOLE_STATE_PACE));
     }
-    this.notBeforeMs = performance.now() + PAUSE_FACTOR * costMs;
   }
 
   private get pressure(): Pressure {
@@ -95,11 +101,12 @@ export class ValueCollector {
     return this.deletedSinceCount > (this.pressure === 'low' ? 0 : files.bytes * RECOUNT_SHARE);
   }
 
-  private async count(): Promise<void> {
+  private async count(pass: Pass): Promise<void> {
     const { reader, mover } = this.options;
     const deletedBytes = this.deletedSinceCount;
+    pass.progress = 'counting the deleted values';
     const count = new DeadBytesCount(await mover.exclusively(() => new Map(reader.files.sizes)));
-    for await (const page of this.pages()) {
+    for await (const page of this.pages(pass)) {
       for (const piece of page.flatMap((row) => reader.piecesIn(...row))) {
         reader.files.check(piece);
         count.addLive(piece);
@@ -126,12 +133,19 @@ export class ValueCollector {
   }
 
   /** Returns whether any file had room. */
-  private async emptyFiles(): Promise<boolean> {
+  private async emptyFiles(pass: Pass): Promise<boolean> {
     const { reader, mover, tables } = this.options;
-    const chosen = new Set((await this.withinRoom(this.plan())).map(({ file }) => file));
-    if (chosen.size === 0) return false;
+    const planned = this.plan();
+    const chosen = new Set((await this.withinRoom(planned)).map(({ file }) => file));
+    if (chosen.size === 0) {
+      if (planned.length > 0) pass.reason = 'the disk has no room for the values that must move';
+      return false;
+    }
+    pass.progress = `emptying ${chosen.size} of ${planned.length} value files`;
     await mover.emptying(chosen, () =>
-      this.moveRows((row) => storedBytesOf(reader.piecesIn(...row).filter(({ file }) => chosen.has(file)))),
+      this.moveRows(pass, (row) =>
+        storedBytesOf(reader.piecesIn(...row).filter(({ file }) => chosen.has(file))),
+      ),
     );
     const haveReadsEnded = reader.watchOpenReads();
     await tables.flush();
@@ -179,32 +193,38 @@ export class ValueCollector {
   }
 
   /** A step takes half of the room that the disk account has left. The other half is for compacting the blob files. */
-  private migrate(): Promise<void> {
+  private migrate(pass: Pass): Promise<void> {
     const { rocks, disk } = this.options;
     const spareBytes = async (): Promise<number> => (await this.freeBytes()) - (disk?.keptBytes() ?? 0);
-    return inTurn(async () => {
+    return inTurn(pass, async () => {
       const stepBytes = (await spareBytes()) / 2;
-      if (stepBytes < rocks.compaction.workingBytes) return;
+      if (stepBytes < rocks.compaction.workingBytes) {
+        pass.reason = 'the disk has no room to move values out of the tables';
+        return;
+      }
+      pass.progress = 'moving values out of the tables';
       const isComplete = await this.moveRows(
+        pass,
         ([, value]) => (value.length >= LARGE_VALUE_BYTES ? value.length : 0),
         async () => (await spareBytes()) > stepBytes,
       );
       await this.options.tables.flush();
       // Blob files without any live value are only deleted.
-      await rocks.compaction.run(isComplete ? 0 : disk?.keptBytes());
+      await rocks.compaction.run(pass, isComplete ? 0 : disk?.keptBytes());
       if (isComplete) this.unmovableBytes = rocks.blobBytes();
     });
   }
 
   /** Moves each row for which `bytesToMove` is not 0. Returns false if the room has ended before the last one. */
   private async moveRows(
+    pass: Pass,
     bytesToMove: (row: Row) => number,
     hasRoom?: () => Promise<boolean>,
   ): Promise<boolean> {
     const { mover } = this.options;
     const keys: Uint8Array[] = [];
     let batchBytes = 0;
-    for await (const page of this.pages()) {
+    for await (const page of this.pages(pass)) {
       for (const row of page) {
         const bytes = bytesToMove(row);
         if (bytes > 0) keys.push(row[0]);
@@ -219,11 +239,10 @@ export class ValueCollector {
     return true;
   }
 
-  private async *pages(): AsyncGenerator<readonly Row[], void, void> {
+  private async *pages(pass: Pass): AsyncGenerator<readonly Row[], void, void> {
     for (const page of this.options.reader.pages(BATCH_BYTES.most)) {
       yield page;
-      await nextTurn();
-      if (this.isStopped) throw new Error('the state is closed');
+      await pass.nextTurn();
     }
   }
 

@@ -216,7 +216,7 @@ describe('a collection', () => {
   const putKept = (step: number) =>
     kept.forEach((number) => put(`kept-${number}`, { step, text: textOf(number) }));
   const isCollected = () => store.files.bytes === kept.length * MEMBER_BYTES;
-  /** The collector runs on a timer of its own, so a test resumes it only after it has installed its spies. */
+  /** The collector runs in the background, so a test resumes it only after it has installed its spies. */
   const resumeCollector = () => (store['collector'].isPaused = false);
 
   /** Leaves one file. Half of it is dead, and the first version of each other piece is deleted. */
@@ -275,7 +275,7 @@ describe('a collection', () => {
     });
     resumeCollector();
     await until(() => spy.mock.results.length > 0);
-    // The collector drops errors, so a failure in the spy only shows here.
+    // A failure in the spy would otherwise only be a warning of the collector's job.
     await spy.mock.results[0]!.value;
     await store.close();
     rmSync(files.folder, { recursive: true });

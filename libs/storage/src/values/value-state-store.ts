@@ -4,6 +4,7 @@ import type { BufferedStateStore } from '../buffered-state-store';
 import type { DiskSpace } from '../deletion-compaction';
 import { MappedScan, type Row } from '../derived-scan';
 import { type RocksStateStore, toStateError } from '../rocks-state-store';
+import type { StateJobs } from '../state-jobs';
 import { linkFiles } from './file-copies';
 import { isValueKey, LARGE_VALUE_BYTES, type Piece, pieceName, storedBytesOf } from './reference';
 import { ALL_ROWS, SharedCopy } from './shared-copy';
@@ -33,6 +34,7 @@ export class ValueStateStore extends ValueReader implements StateStore {
     readonly rocks: RocksStateStore,
     files: ValueFiles,
     disk: DiskSpace | undefined,
+    jobs: StateJobs,
   ) {
     super(tables, files);
     this.mover = new ValueMover({
@@ -42,7 +44,7 @@ export class ValueStateStore extends ValueReader implements StateStore {
       isDiskLow: () => disk?.isLow() === true,
       onWasted: (bytes) => this.collector.noteDeleted(bytes),
     });
-    this.collector = new ValueCollector({ reader: this, tables, rocks, mover: this.mover, disk });
+    this.collector = new ValueCollector({ ...jobs, reader: this, tables, rocks, mover: this.mover, disk });
   }
 
   write(writes: WriteSet): void {
