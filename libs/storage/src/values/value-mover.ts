@@ -1,6 +1,7 @@
-import type { StateStore } from '#replication';
+import type { Pass, ScheduledJob, StateStore } from '#replication';
 import type { Row } from '../derived-scan';
 import { compressInThread } from '../large-write-thread';
+import type { StateJobs } from '../state-jobs';
 import { mayCompress } from './compression';
 import {
   encodeReference,
@@ -22,7 +23,7 @@ export const BATCH_BYTES = { least: MIB / 2, most: 2 * MIB };
 /** Values beyond this backlog stay in RocksDB until the collector finds them. */
 const BACKLOG_BYTES = 128 * MIB;
 
-export interface ValueMoverOptions {
+export interface ValueMoverOptions extends StateJobs {
   readonly reader: ValueReader;
   readonly tables: StateStore;
   /** While a write in steps is in progress, returns its end. */
@@ -45,10 +46,22 @@ export class ValueMover {
   private isStopped = false;
   /** The files that are being emptied, and the new place of each piece that has left them, by its name. */
   private emptied: { readonly files: ReadonlySet<number>; readonly copies: Map<string, Piece> } | undefined;
-  /** Whether new values are being moved. */
-  isBusy = false;
+  private readonly job: ScheduledJob;
 
-  constructor(private readonly options: ValueMoverOptions) {}
+  constructor(private readonly options: ValueMoverOptions) {
+    const { jobs, keyOf } = options;
+    this.job = jobs.add({
+      name: 'value_move',
+      keyOf,
+      isDue: () => this.isDue(),
+      work: (pass) => this.moveBacklog(pass),
+    });
+  }
+
+  /** Whether new values are being moved. */
+  get isBusy(): boolean {
+    return this.job.isRunning();
+  }
 
   /** Notes a row that was written with a large value. */
   add(key: Uint8Array, bytes: number): void {
@@ -56,9 +69,7 @@ export class ValueMover {
     // The key may be a view of a much larger buffer.
     this.backlog.push({ key: new Uint8Array(key), bytes });
     this.backlogBytes += bytes;
-    if (this.isBusy || this.backlogBytes < BATCH_BYTES.least) return;
-    this.isBusy = true;
-    setImmediate(() => void this.moveBacklog());
+    this.job.wake();
   }
 
   /** Moves the current values of these rows. Once it resolves, none of them refers to a file that is being emptied. */
@@ -111,17 +122,19 @@ export class ValueMover {
   /** Resolves once no file is being written. */
   async stop(): Promise<void> {
     this.isStopped = true;
+    this.job.stop();
     await this.last;
   }
 
-  private async moveBacklog(): Promise<void> {
-    try {
-      while (this.backlogBytes >= BATCH_BYTES.least && !this.options.isDiskLow())
-        await this.move(this.takeBatch());
-    } catch {
-      // The values stay in their rows. Reads and writes report a full or corrupt disk.
-    }
-    this.isBusy = false;
+  private isDue(): boolean {
+    return this.backlogBytes >= BATCH_BYTES.least && !this.options.isDiskLow();
+  }
+
+  /** After a failure, the values of the batch stay in their rows. */
+  private async moveBacklog(pass: Pass): Promise<void> {
+    // The write that has filled the batch must not wait for it.
+    await pass.nextTurn();
+    while (!pass.isCancelled && this.isDue()) await this.move(this.takeBatch());
   }
 
   private takeBatch(): readonly Uint8Array[] {

@@ -38,6 +38,7 @@ export class ValueStateStore extends ValueReader implements StateStore {
   ) {
     super(tables, files);
     this.mover = new ValueMover({
+      ...jobs,
       reader: this,
       tables,
       largeWrite: () => this.largeWrite?.ended,
