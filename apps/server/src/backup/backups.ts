@@ -1,6 +1,5 @@
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
-import { setTimeout } from 'node:timers/promises';
 import {
   Inject,
   Injectable,
@@ -10,7 +9,7 @@ import {
 } from '@nestjs/common';
 import { openTarget, type BackupTarget } from '#backup';
 import type { GroupId } from '#contracts';
-import type { Engine } from '#replication';
+import type { Engine, Pass } from '#replication';
 import { SERVER_CONFIG, type ServerConfig } from '../config';
 import { LOGGER, type Logger } from '../logging';
 import { ServerMetrics } from '../metrics';
@@ -18,12 +17,11 @@ import { BackupLink, ENGINE } from '../replication';
 import { Shards } from '../shards/shards';
 import { Resharding } from '../whole-node/resharding';
 import { BackupMetrics } from './backup-metrics';
-import { HistoryGate, UploadsHeld } from './history-gate';
+import { HistoryGate } from './history-gate';
 import { NodeRequests } from './node-requests';
 import { shareOf } from './shares';
-
-/** Until its first round, a node doesn't know whether its backup is current, and would soon copy its states into a snapshot. */
-const FIRST_ROUND_MS = 60_000;
+import { addUploadJobs } from './upload-jobs';
+import type { Uploader } from './uploader';
 
 /**
  * Copies the cluster to storage outside of it: a named snapshot each day, and in each interval the new entries of the
@@ -54,10 +52,10 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     if (config.backupTargets.size === 0) return;
     const metrics = new BackupMetrics(this.metrics);
     const { signal } = this.stopping;
-    const failed = (error: unknown): void => {
+    const failed = (error: unknown, pass?: Pass): void => {
       if (signal.aborted) return;
       metrics.failures.inc();
-      if (error instanceof UploadsHeld) logger.warn(`no backup was uploaded: ${error.message}`);
+      if (pass) pass.tolerate(error);
       else logger.warn({ err: error }, 'a backup failed; retrying');
     };
     const target = this.openTarget();
@@ -66,7 +64,7 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     const gate =
       target && new HistoryGate({ target, workFolder, shard: this.shards.own, isResharding, ...shared });
     if (gate && link) link.backups = this.requests = new NodeRequests({ target, gate, ...shared });
-    void this.run(() => this.round(gate, metrics).catch(failed));
+    addUploadJobs({ ...shared, gate }, (pass) => this.round(pass, gate, metrics));
   }
 
   /** The engine stops after this call. Each step checks the signal before it uses the engine. */
@@ -90,25 +88,20 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     );
   }
 
-  private async run(round: () => Promise<void>): Promise<void> {
-    const { signal } = this.stopping;
-    // All nodes and shards upload at the same times, so that the backups of their groups end at the same moment.
-    const intervalMs = this.config.backupIntervalSeconds * 1_000;
-    const pause = (mostMs = Infinity): Promise<void> => {
-      const untilNextMs = intervalMs - (this.engine.time.nowMs() % intervalMs);
-      return setTimeout(Math.min(untilNextMs, mostMs), undefined, { signal }).catch(() => undefined);
-    };
-    for (await pause(FIRST_ROUND_MS); !signal.aborted; await pause()) await round();
-  }
-
-  private async round(gate: HistoryGate | undefined, metrics: BackupMetrics): Promise<void> {
+  /** Resolves with the uploader that has completed the round. */
+  private async round(
+    pass: Pass,
+    gate: HistoryGate | undefined,
+    metrics: BackupMetrics,
+  ): Promise<Uploader | undefined> {
     const timeMs = this.engine.time.logMs();
     const view = await this.engine.cluster.view();
     const { own, without } = shareOf(view, this.config);
     this.reportWithoutTarget(without);
     try {
       const uploader = own.length > 0 ? await gate?.enter(view, own) : gate?.current;
-      await uploader?.round(view, own, timeMs);
+      await uploader?.round(pass, view, own, timeMs);
+      return uploader;
     } finally {
       // Also after a failure: the alert needs the series of a backup that never succeeds.
       metrics.show(

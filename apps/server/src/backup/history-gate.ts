@@ -23,9 +23,6 @@ export type HistoryGateOptions = Omit<UploaderOptions, 'history' | 'sinceMs' | '
 /** The other writers that a node waits for: those of an earlier history, of its own checkpoint, and of a diverged group. */
 type Rival = 'earlier' | 'claim' | 'diverged';
 
-/** The node doesn't upload, although the target works. */
-export class UploadsHeld extends Error {}
-
 const ANOTHER_WRITER = 'another copy of this cluster uploads to the same backup';
 
 /**
@@ -71,7 +68,7 @@ export class HistoryGate {
   /** Resolves with the uploader once these groups have been checked. Rejects if the node must not write now. */
   enter(view: ClusterView, groups: readonly GroupId[]): Promise<Uploader> {
     return this.queue.run(async () => {
-      if (this.isStopped) throw new UploadsHeld(`${ANOTHER_WRITER}; this node has stopped its uploads`);
+      if (this.isStopped) throw new Error(`${ANOTHER_WRITER}; this node has stopped its uploads`);
       // After a start, the replica of the meta group may be behind. Without its quorum, the other groups continue.
       if (!this.hasReadHistory)
         await this.options.engine.backupHistories.refreshed().catch(this.options.failed);
@@ -173,13 +170,13 @@ export class HistoryGate {
     if (activity === 'silent') return;
     this.close();
     if (activity === 'unclear')
-      throw new UploadsHeld(`waiting for two intervals, to see whether ${ANOTHER_WRITER}`);
+      throw new Error(`waiting for two intervals, to see whether ${ANOTHER_WRITER}`);
     this.isStopped = true;
     logger.error(
       { alarm: 'backup_conflict' },
       `${ANOTHER_WRITER}; this node stops its uploads. Stop one of the two or give it another target, and then restart this node`,
     );
-    throw new UploadsHeld(ANOTHER_WRITER);
+    throw new Error(ANOTHER_WRITER);
   }
 
   private async newestMarkMs(

@@ -9,7 +9,7 @@ import {
   type Mark,
 } from '#backup';
 import { META_GROUP, type GroupId, type NodeName } from '#contracts';
-import { shardName, type ClusterView, type Engine } from '#replication';
+import { shardName, type ClusterView, type Engine, type Pass } from '#replication';
 import { partAsFile } from '#snapshots';
 import { RocksCheckpoints } from '#storage';
 import { nodeDisk } from '#wal';
@@ -28,8 +28,8 @@ export interface BackupContext {
   readonly logger: Logger;
   /** Aborted when the engine stops. */
   readonly signal: AbortSignal;
-  /** Counts and logs a failure. */
-  readonly failed: (error: unknown) => void;
+  /** Counts a failure, and has the pass of a job report it. Without a pass, it is logged. */
+  readonly failed: (error: unknown, pass?: Pass) => void;
 }
 
 export interface UploaderOptions extends BackupContext {
@@ -59,8 +59,8 @@ export class Uploader {
   /** For each uploaded group, the newest mark from a time when all of its needed objects were known to be intact. */
   private readonly verified = new Map<GroupId, Mark>();
   private own: readonly GroupId[] = [];
-  private maintaining: Promise<void> | undefined;
-  private tending: Promise<void> | undefined;
+  /** The cluster as of the last round, and the groups that had a quorum. */
+  private lastRound: { readonly view: ClusterView; readonly available: readonly GroupId[] } | undefined;
   private pruneAtMs = 0;
   private removedPins = '';
 
@@ -112,8 +112,9 @@ export class Uploader {
   }
 
   /** Uploads the log of the groups up to one moment, and then records that moment. `timeMs` precedes the view. */
-  async round(view: ClusterView, own: readonly GroupId[], timeMs: number): Promise<void> {
-    const { engine, config, signal, failed } = this.options;
+  async round(pass: Pass, view: ClusterView, own: readonly GroupId[], timeMs: number): Promise<void> {
+    const { engine, config, signal } = this.options;
+    const failed = (error: unknown): void => this.options.failed(error, pass);
     const { progress } = this;
     this.own = own;
     for (const known of [this.groups, this.verified])
@@ -127,6 +128,7 @@ export class Uploader {
     for (const [at, group] of own.entries()) {
       const [backup, index] = [this.backupOf(group), ends[at]];
       if (index === undefined) continue;
+      pass.progress = `the log of group ${group}`;
       await backup
         .uploadLog(index)
         .then(() => backup.restores(index) && reached.push({ mark: { group, index, timeMs }, backup }))
@@ -134,10 +136,39 @@ export class Uploader {
     }
     await progress.store(reached, { pins: pinsIn(view, config.region), timeMs });
     this.advanceVerified((group) => this.backupOf(group).objectState === 'intact');
-    // A large snapshot takes longer than an interval. During its upload, the log is uploaded as usual.
-    this.maintaining ??= this.maintain(view, own, available)
-      .catch(failed)
-      .finally(() => (this.maintaining = undefined));
+    this.lastRound = { view, available };
+  }
+
+  /** Uploads new bases, and deletes expired objects. `onMaintained` is called before a missing snapshot is taken. */
+  async maintain(pass: Pass, onMaintained: () => void): Promise<void> {
+    const { engine, signal, isResharding } = this.options;
+    const { own, lastRound } = this;
+    if (lastRound === undefined) return;
+    await this.maintainGroups(pass, own);
+    onMaintained();
+    signal.throwIfAborted();
+    const manifest = await engine.snapshots.manifest();
+    // A snapshot would lack an unavailable group again, so that group must not cause one after another.
+    const isNeeded = lastRound.available.some((group) => this.groups.get(group)?.needsSnapshot(manifest));
+    if (isResharding() || hasLeavingReplicas(lastRound.view) || !isNeeded) return;
+    await engine.snapshots.take('base');
+    // Until the next round, an erasure might rewrite the snapshot.
+    await this.maintainGroups(pass, own);
+  }
+
+  /** No node uploads other histories, or a group that has ended or has left the region. So this one applies the rules to them. */
+  async tendAbandoned(): Promise<void> {
+    if (this.lastRound === undefined || !this.own.includes(META_GROUP)) return;
+    const retentionMs = this.options.config.backupRetentionSeconds * 1_000;
+    const isDue = performance.now() >= this.pruneAtMs;
+    if (isDue && retentionMs > 0) await this.pruneEnded(this.lastRound.view);
+    // Until this history can be restored, another one may be the only backup.
+    if (isDue && this.own.every((group) => this.verifiedMs(group) > 0)) {
+      await this.others.prune(retentionMs > 0 ? await this.progress.keptFromMs() : -Infinity);
+      this.pruneAtMs = performance.now() + pruneIntervalMs(retentionMs);
+      this.removedPins = '';
+    }
+    if (this.others.exist) await this.removePinned();
   }
 
   holdsPart(snapshotId: string, group: GroupId): boolean {
@@ -206,50 +237,18 @@ export class Uploader {
     };
   }
 
-  private async maintain(
-    view: ClusterView,
-    own: readonly GroupId[],
-    available: readonly GroupId[],
-  ): Promise<void> {
-    const { engine, signal, failed, isResharding } = this.options;
-    await this.maintainGroups(own);
-    // This can take hours, and must not hold up the bases.
-    if (own.includes(META_GROUP))
-      this.tending ??= this.tendAbandoned(view)
-        .catch(failed)
-        .finally(() => (this.tending = undefined));
-    signal.throwIfAborted();
-    const manifest = await engine.snapshots.manifest();
-    // A snapshot would lack an unavailable group again, so that group must not cause one after another.
-    const isNeeded = available.some((group) => this.groups.get(group)?.needsSnapshot(manifest));
-    if (isResharding() || hasLeavingReplicas(view) || !isNeeded) return;
-    await engine.snapshots.take('base');
-    // Until the next round, an erasure might rewrite the snapshot.
-    await this.maintainGroups(own);
-  }
-
   /** The meta group comes last, because a restore begins with it. */
-  private async maintainGroups(own: readonly GroupId[]): Promise<void> {
+  private async maintainGroups(pass: Pass, own: readonly GroupId[]): Promise<void> {
     const { engine, signal, failed } = this.options;
     for (const group of own.toSorted((left, right) => right - left)) {
       signal.throwIfAborted();
       const manifest = await engine.snapshots.manifest();
-      await this.groups.get(group)?.maintain(manifest).catch(failed);
+      pass.progress = `group ${group}`;
+      await this.groups
+        .get(group)
+        ?.maintain(manifest)
+        .catch((error: unknown) => failed(error, pass));
     }
-  }
-
-  /** No node uploads other histories, or a group that has ended or has left the region. So this one applies the rules to them. */
-  private async tendAbandoned(view: ClusterView): Promise<void> {
-    const retentionMs = this.options.config.backupRetentionSeconds * 1_000;
-    const isDue = performance.now() >= this.pruneAtMs;
-    if (isDue && retentionMs > 0) await this.pruneEnded(view);
-    // Until this history can be restored, another one may be the only backup.
-    if (isDue && this.own.every((group) => this.verifiedMs(group) > 0)) {
-      await this.others.prune(retentionMs > 0 ? await this.progress.keptFromMs() : -Infinity);
-      this.pruneAtMs = performance.now() + pruneIntervalMs(retentionMs);
-      this.removedPins = '';
-    }
-    if (this.others.exist) await this.removePinned();
   }
 
   private async pruneEnded(view: ClusterView): Promise<void> {
