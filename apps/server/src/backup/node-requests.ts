@@ -1,7 +1,7 @@
 import { setTimeout } from 'node:timers/promises';
 import { lastIndexOf, listGroup, rootOf } from '#backup';
 import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
-import type { BackupPort } from '#replication';
+import type { BackupPort, Pass, ScheduledJob } from '#replication';
 import type { HistoryGate } from './history-gate';
 import { isRemoved } from './namespace-removal';
 import { dutyToSave, groupsIn, shareOf } from './shares';
@@ -14,21 +14,56 @@ const RETRY_MS = 1_000;
 const CURRENT_MS = 75 * 60_000;
 
 /** Work that the node requests repeatedly until it has a result. */
-interface Job<Result> {
+interface Request<Result> {
+  readonly group: GroupId;
   readonly index: LogIndex;
-  result: Result | undefined;
+  result?: Result;
+}
+
+interface Save extends Request<'saved' | 'lost'> {
+  /** The patience begins with the first failure, because a long upload before it was no failure. */
+  giveUpMs: number;
+  listAtMs: number;
+}
+
+interface Pin extends Request<true> {
+  readonly ns: string;
+  pauseMs: number;
 }
 
 /** Carries out the requests that the node makes before it deletes data. */
 export class NodeRequests implements BackupPort {
-  private readonly saves = new Map<string, Job<'saved' | 'lost'>>();
-  private readonly removals = new Map<string, Job<boolean>>();
-  private readonly running = new Set<Promise<unknown>>();
+  private readonly saves = new Map<GroupId, Save>();
+  private readonly pins = new Map<string, Pin>();
+  private readonly saving: ScheduledJob<Save>;
+  private readonly pinning: ScheduledJob<Pin>;
 
-  constructor(private readonly options: BackupContext & { readonly gate: HistoryGate }) {}
+  constructor(private readonly options: BackupContext & { readonly gate: HistoryGate }) {
+    const { engine, signal } = options;
+    const holds = ({ result }: Request<unknown>): boolean => !signal.aborted && result === undefined;
+    this.saving = engine.jobs.add({
+      name: 'backup_before_trim',
+      keyOf: ({ group }) => `group ${group}`,
+      holds,
+      isOnRequest: true,
+      work: (pass, save) => this.save(pass, save),
+    });
+    this.pinning = engine.jobs.add({
+      name: 'backup_pin',
+      keyOf: ({ group, ns }) => `${ns} in group ${group}`,
+      holds,
+      isOnRequest: true,
+      work: (pass, pin) => this.applyPin(pass, pin),
+    });
+  }
 
-  saveLog(group: GroupId, through: LogIndex): ReturnType<BackupPort['saveLog']> {
-    return this.resultOf(this.saves, `${group}`, through, () => this.save(group, through)) ?? 'waiting';
+  saveLog(group: GroupId, index: LogIndex): ReturnType<BackupPort['saveLog']> {
+    const known = this.saves.get(group);
+    if (covers(known, index)) return known.result ?? 'waiting';
+    const save = { group, index, giveUpMs: Infinity, listAtMs: 0 };
+    this.saves.set(group, save);
+    this.saving.wake(save);
+    return 'waiting';
   }
 
   async tryToSaveLog(group: GroupId, through: LogIndex): Promise<boolean> {
@@ -45,69 +80,57 @@ export class NodeRequests implements BackupPort {
     return this.options.gate.current?.holdsPart(snapshotId, group) ?? false;
   }
 
-  removeNamespace(group: GroupId, ns: string, before: LogIndex): boolean {
-    return (
-      this.resultOf(this.removals, `${group} ${ns}`, before, () => this.remove(group, ns, before)) ?? false
-    );
+  removeNamespace(group: GroupId, ns: string, index: LogIndex): boolean {
+    const known = this.pins.get(`${group} ${ns}`);
+    if (covers(known, index)) return known.result ?? false;
+    const pin = { group, ns, index, pauseMs: RETRY_MS / 4 };
+    this.pins.set(`${group} ${ns}`, pin);
+    this.pinning.wake(pin);
+    return false;
   }
 
   /** Resolves once the work has noticed that the node stops. */
   async settled(): Promise<void> {
     // A folder on a network drive may never respond.
-    await Promise.race([Promise.all(this.running), setTimeout(RETRY_MS, undefined, { ref: false })]);
+    await Promise.race([
+      Promise.all([this.saving.settled(), this.pinning.settled()]),
+      setTimeout(RETRY_MS, undefined, { ref: false }),
+    ]);
   }
 
-  private resultOf<Result>(
-    jobs: Map<string, Job<Result>>,
-    name: string,
-    index: LogIndex,
-    work: () => Promise<Result | undefined>,
-  ): Result | undefined {
-    const known = jobs.get(name);
-    if (known !== undefined && (known.index >= index || known.result === undefined)) return known.result;
-    const job: Job<Result> = { index, result: undefined };
-    jobs.set(name, job);
-    const running: Promise<unknown> = work()
-      .then((result) => (job.result = result))
-      .finally(() => this.running.delete(running));
-    this.running.add(running);
-    return undefined;
-  }
-
-  private async save(group: GroupId, through: LogIndex): Promise<'saved' | 'lost' | undefined> {
-    const { logger, signal, failed } = this.options;
-    let untilMs = Infinity;
-    do {
-      try {
-        await this.awaitUploader(group, through);
-        await this.upload(group, through);
-        return 'saved';
-      } catch (error) {
-        failed(error);
+  private async save(pass: Pass, save: Save): Promise<void> {
+    const { logger, failed } = this.options;
+    const { group, index } = save;
+    try {
+      if (await this.awaitsUploader(save)) pass.reason = 'another node uploads these entries';
+      else {
+        await this.upload(group, index);
+        save.result = 'saved';
+        return;
       }
-      // The patience begins with the first failure, because a long upload before it was no failure.
-      untilMs = Math.min(untilMs, performance.now() + PATIENCE_MS);
-      await this.pause(RETRY_MS);
-      if (signal.aborted) return undefined;
-    } while (performance.now() < untilMs);
+    } catch (error) {
+      failed(error, pass);
+      save.giveUpMs = Math.min(save.giveUpMs, performance.now() + PATIENCE_MS);
+    }
+    const hasFailed = pass.reason === undefined && !pass.isCancelled;
+    if (!hasFailed || performance.now() < save.giveUpMs) return this.saving.startIn(RETRY_MS, save);
     logger.error(
       { alarm: 'backup_gap', group },
       'log entries must be deleted before they could be uploaded; the backup lacks the moments from its last upload to the next snapshot',
     );
-    return 'lost';
+    save.result = 'lost';
   }
 
-  /** Waits while another node is about to upload the entries, so that each is normally uploaded once. */
-  private async awaitUploader(group: GroupId, through: LogIndex): Promise<void> {
-    const { target, engine, config, gate, signal } = this.options;
-    let listAtMs = 0;
-    for (; !signal.aborted; await this.pause(RETRY_MS)) {
-      const view = await engine.cluster.view();
-      if (dutyToSave(view, { group, through }, config.region) !== 'wait') return;
-      if (performance.now() < listAtMs) continue;
-      if (lastIndexOf(await listGroup(target, rootOf(gate.historyOf(view)), group)) >= through) return;
-      listAtMs = performance.now() + config.backupIntervalSeconds * 1_000;
-    }
+  /** Whether another node is about to upload the entries, so that each is normally uploaded once. */
+  private async awaitsUploader(save: Save): Promise<boolean> {
+    const { target, engine, config, gate } = this.options;
+    const { group, index: through } = save;
+    const view = await engine.cluster.view();
+    if (dutyToSave(view, { group, through }, config.region) !== 'wait') return false;
+    if (performance.now() < save.listAtMs) return true;
+    if (lastIndexOf(await listGroup(target, rootOf(gate.historyOf(view)), group)) >= through) return false;
+    save.listAtMs = performance.now() + config.backupIntervalSeconds * 1_000;
+    return true;
   }
 
   private async upload(group: GroupId, through: LogIndex): Promise<void> {
@@ -121,37 +144,42 @@ export class NodeRequests implements BackupPort {
     await backup.uploadLog(through);
   }
 
+  private async applyPin(pass: Pass, pin: Pin): Promise<void> {
+    const { config, failed } = this.options;
+    const isGone = await this.remove(pin).catch((error: unknown) => failed(error, pass));
+    if (isGone === true) {
+      pin.result = true;
+      return;
+    }
+    if (isGone === false) pass.reason = 'another node rewrites the backup';
+    // Each pass lists the target, which costs money on S3.
+    this.pinning.startIn(pin.pauseMs, pin);
+    pin.pauseMs = Math.min(2 * pin.pauseMs, config.backupIntervalSeconds * 1_000);
+  }
+
   /**
    * The node that uploads the group does the work, or that of the meta group if the group has left the region. The others
    * wait until the target shows the result. The node that uploads the meta group also covers the other histories.
    */
-  private async remove(group: GroupId, ns: string, before: LogIndex): Promise<true | undefined> {
-    const { target, engine, config, logger, gate, signal, failed } = this.options;
-    const intervalMs = config.backupIntervalSeconds * 1_000;
-    for (let pauseMs = RETRY_MS / 4; !signal.aborted; pauseMs = Math.min(2 * pauseMs, intervalMs)) {
-      try {
-        const view = await engine.cluster.view();
-        const { own } = shareOf(view, config);
-        if (own.includes(META_GROUP)) await (await gate.enter(view, [])).others.removeNamespaces([ns]);
-        if (own.includes(groupsIn(view, config.region).includes(group) ? group : META_GROUP)) {
-          const backup = (await gate.enter(view, [group])).backupOf(group);
-          // Afterwards these entries are never uploaded, and the other namespaces would lack their moments.
-          if (own.includes(group)) await backup.uploadLog(before);
-          await backup.removeNamespace(ns, before);
-          logger.info({ group, ns }, 'removed a pinned namespace from the backup of this region');
-          return true;
-        }
-        const stored = await listGroup(target, rootOf(gate.historyOf(view)), group);
-        if (isRemoved(stored, ns, before) && stored.leftovers.length === 0) return true;
-      } catch (error) {
-        failed(error);
-      }
-      await this.pause(pauseMs);
+  private async remove({ group, ns, index: before }: Pin): Promise<boolean> {
+    const { target, engine, config, logger, gate } = this.options;
+    const view = await engine.cluster.view();
+    const { own } = shareOf(view, config);
+    if (own.includes(META_GROUP)) await (await gate.enter(view, [])).others.removeNamespaces([ns]);
+    if (own.includes(groupsIn(view, config.region).includes(group) ? group : META_GROUP)) {
+      const backup = (await gate.enter(view, [group])).backupOf(group);
+      // Afterwards these entries are never uploaded, and the other namespaces would lack their moments.
+      if (own.includes(group)) await backup.uploadLog(before);
+      await backup.removeNamespace(ns, before);
+      logger.info({ group, ns }, 'removed a pinned namespace from the backup of this region');
+      return true;
     }
-    return undefined;
+    const stored = await listGroup(target, rootOf(gate.historyOf(view)), group);
+    return isRemoved(stored, ns, before) && stored.leftovers.length === 0;
   }
+}
 
-  private pause(ms: number): Promise<void> {
-    return setTimeout(ms, undefined, { signal: this.options.signal }).catch(() => undefined);
-  }
+/** A later request waits until the one in progress has its result. */
+function covers<Known extends Request<unknown>>(known: Known | undefined, index: LogIndex): known is Known {
+  return known !== undefined && (known.index >= index || known.result === undefined);
 }
