@@ -9,9 +9,12 @@ import {
   readPendingErasure,
 } from '#state-machine';
 import type { RegionPolicy } from '../../cluster/region-policy';
-import { isNoRoom } from '../../disk/no-room';
 import type { Driver } from '../../group/driver';
-import type { Clock, LogStore, Network } from '../../ports';
+import type { Jobs } from '../../jobs/jobs';
+import type { Pass } from '../../jobs/pass';
+import type { ScheduledJob } from '../../jobs/scheduled-job';
+import { keyOfGroup } from '../../jobs/subjects';
+import type { LogStore, Network } from '../../ports';
 import { decodeBody, encodeBody } from '../../protocol/json-bodies';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { ErasureSource, Removal } from '../snapshots/part-rewrite';
@@ -22,29 +25,26 @@ export interface SnapshotErasuresOptions {
   readonly driver: Driver;
   readonly log: LogStore;
   readonly network: Network;
-  readonly clock: Clock;
   readonly regionPolicy: RegionPolicy;
   /** Whether all replicas of this node are open. */
   readonly isOpened: () => boolean;
   readonly remove: (removals: readonly Removal[]) => Promise<readonly GivenUp[]>;
-  readonly onWarning: (what: string, error: Error) => void;
+  readonly jobs: Jobs;
 }
 
 /** The work for one request of a group's leader. */
-interface Job {
+interface Rewrite {
   readonly key: string;
-  /** From the first request: later ones have higher indexes, which a busy replica might never reach. */
-  readonly index: LogIndex;
+  /** The first one: later ones have higher indexes, which a busy replica might never reach. */
+  readonly request: RewriteRequest;
   leader: MemberId;
-  /** Set while the work runs, and after a failure. */
-  notBeforeMs: number;
+  /** Whether the leader has repeated its request since the last attempt began. */
+  isRequested: boolean;
   result?: RewriteResponse;
 }
 
 const TIMEOUT_MS = 2_000;
 const RETRY_MS = 5_000;
-/** The disk account reports a wait only while it is repeated. */
-const ROOM_RETRY_MS = 2_000;
 const FILTERS_AT_ONCE = 32;
 const MARKS_PER_PAGE = 2_048;
 const LOG_PAGE_BYTES = 262_144;
@@ -56,9 +56,20 @@ const LOG_PAGE_BYTES = 262_144;
  * Results are only kept in memory: a restart can move parts between shards, so the leader's next request starts again.
  */
 export class SnapshotErasures {
-  private readonly jobs = new Map<GroupId, Job>();
+  private readonly rewrites = new Map<GroupId, Rewrite>();
+  private readonly job: ScheduledJob<Rewrite>;
 
-  constructor(private readonly options: SnapshotErasuresOptions) {}
+  constructor(private readonly options: SnapshotErasuresOptions) {
+    this.job = options.jobs.add({
+      name: 'erasure_snapshots',
+      subjects: () => this.rewrites.values(),
+      keyOf: ({ request }) => keyOfGroup(request.group),
+      holds: (rewrite) => this.rewrites.get(rewrite.request.group) === rewrite,
+      isDue: ({ isRequested, result, request }) => isRequested && !result && this.hasCaughtUp(request),
+      work: (pass, rewrite) => this.run(pass, rewrite),
+      retryMs: RETRY_MS,
+    });
+  }
 
   /** Starts the work on a node. Resolves with its result, or `undefined` until it is done. */
   async request(member: MemberId, request: RewriteRequest): Promise<RewriteResponse | undefined> {
@@ -75,15 +86,14 @@ export class SnapshotErasures {
       index: 'number',
       namespaces: 'object',
     });
-    const { group, index, namespaces } = request;
-    const key = JSON.stringify(namespaces);
-    const known = this.jobs.get(group);
-    const job = known?.key === key ? known : { key, index, leader, notBeforeMs: 0 };
-    this.jobs.set(group, job);
-    job.leader = leader;
-    if (this.options.clock.monotonicMs() >= job.notBeforeMs && this.hasCaughtUp(job, request))
-      void this.run(job, request);
-    return encodeBody(job.result ?? {});
+    const key = JSON.stringify(request.namespaces);
+    const known = this.rewrites.get(request.group);
+    const rewrite = known?.key === key ? known : { key, request, leader, isRequested: true };
+    this.rewrites.set(request.group, rewrite);
+    rewrite.leader = leader;
+    rewrite.isRequested = true;
+    this.job.wake(rewrite);
+    return encodeBody(rewrite.result ?? {});
   }
 
   answerFilter(from: MemberId, body: Uint8Array): Uint8Array {
@@ -107,7 +117,7 @@ export class SnapshotErasures {
   }
 
   /** A replica that is behind may still take a snapshot with the data. */
-  private hasCaughtUp({ index }: Job, { group, namespaces }: RewriteRequest): boolean {
+  private hasCaughtUp({ group, index, namespaces }: RewriteRequest): boolean {
     const { driver, isOpened } = this.options;
     const hasLeft = (ns: string, earlier: GroupId): boolean => {
       const replica = driver.get(earlier);
@@ -119,38 +129,33 @@ export class SnapshotErasures {
     return isOpened() && haveLeft && (driver.get(group)?.applied ?? index) >= index;
   }
 
-  private async run(job: Job, { group, namespaces }: RewriteRequest): Promise<void> {
-    const { remove, regionPolicy, member, clock, onWarning } = this.options;
+  private async run(pass: Pass, rewrite: Rewrite): Promise<void> {
+    const { remove, regionPolicy, member } = this.options;
+    const { group, index, namespaces } = rewrite.request;
     const scopeOf = (ns: string, ids: readonly number[], isRemoval?: boolean): Removal['of'] =>
-      isRemoval ? 'data' : this.sourceOf(job, { group, ns }, ids);
+      isRemoval ? 'data' : this.sourceOf(rewrite, { group, ns }, ids);
     const removals = namespaces.map(({ ns, ids, groups, isRemoval }): Removal => ({
       ns,
       // The filter must not leave the regions of a pin, and no row of the namespace belongs outside of them.
       of: regionPolicy.allows(group, member) ? scopeOf(ns, ids, isRemoval) : 'namespace',
       // A later part has only the removal itself, or a new namespace of that name.
       mayBeIn: (part) =>
-        isRemoval && part.group === group ? part.index <= job.index : groups.includes(part.group),
+        isRemoval && part.group === group ? part.index <= index : groups.includes(part.group),
     }));
-    job.notBeforeMs = Infinity;
-    try {
-      const inLog: string[] = [];
-      for (const { ns, ids, logs = [] } of regionPolicy.allows(group, member) ? namespaces : [])
-        for (const one of logs)
-          if (await this.isInLog(one, ns, this.sourceOf(job, { group, ns }, ids))) inLog.push(ns);
-      job.result = { givenUp: await remove(removals), inLog };
-    } catch (error) {
-      job.notBeforeMs = clock.monotonicMs() + (isNoRoom(error) ? ROOM_RETRY_MS : RETRY_MS);
-      if (!(error instanceof StateError))
-        onWarning('rewriting snapshots for an erasure failed; retrying', error as Error);
-    }
+    rewrite.isRequested = false;
+    const inLog: string[] = [];
+    for (const { ns, ids, logs = [] } of regionPolicy.allows(group, member) ? namespaces : [])
+      for (const one of logs)
+        if (await this.isInLog(pass, one, ns, this.sourceOf(rewrite, { group, ns }, ids))) inLog.push(ns);
+    rewrite.result = { givenUp: await remove(removals), inLog };
   }
 
   /** Each node reads its own log, because nodes keep different parts of it. */
-  private async isInLog(group: GroupId, ns: string, source: ErasureSource): Promise<boolean> {
-    const { log, clock } = this.options;
+  private async isInLog(pass: Pass, group: GroupId, ns: string, source: ErasureSource): Promise<boolean> {
+    const { log } = this.options;
     const filters = (await source.selections()).map(({ filter }) => filter);
     const end = log.state(group)?.lastIndex ?? 0;
-    for (let next = 0; ; await new Promise<void>((resolve) => clock.soon(resolve))) {
+    for (let next = 0; ; await pass.nextTurn()) {
       const { floorIndex = 0, lastIndex = 0 } = log.state(group) ?? {};
       const [low, last] = [Math.max(next, floorIndex + 1), Math.min(end, lastIndex)];
       if (low > last) return false;
@@ -167,15 +172,18 @@ export class SnapshotErasures {
   }
 
   private sourceOf(
-    job: Job,
+    rewrite: Rewrite,
     place: Pick<FilterRequest, 'group' | 'ns'>,
     ids: readonly number[],
   ): ErasureSource {
     const read = async (request: FilterRequest): Promise<FilterResponse> =>
-      decodeBody<FilterResponse>(await this.send(job.leader, PeerKind.erasureFilter, encodeBody(request)), {
-        filter: 'object',
-        marks: 'object',
-      });
+      decodeBody<FilterResponse>(
+        await this.send(rewrite.leader, PeerKind.erasureFilter, encodeBody(request)),
+        {
+          filter: 'object',
+          marks: 'object',
+        },
+      );
     const readSelection = async (id: number): Promise<ErasureSelection> => ({
       id,
       filter: (await read({ ...place, id })).filter,
