@@ -6,6 +6,7 @@ import type { MetaWriter } from '../../cluster/meta-writer';
 import type { TrustedClock } from '../../cluster/trusted-clock';
 import { upgradePending } from '../../errors';
 import type { Driver } from '../../group/driver';
+import type { Jobs } from '../../jobs/jobs';
 import { ACCESS_LEVEL } from '../../protocol/levels';
 import type { AccessDocuments } from './access-operations';
 
@@ -22,7 +23,6 @@ export class ReplicatedAccessDocuments implements AccessDocuments {
   private readonly settingsListeners: (() => void)[] = [];
   private readonly listeners: (() => void)[] = [];
   private readonly ending = new Map<string, { endMs: number; ifMatch: CommitSeq; hasTtl: boolean }>();
-  private isRemoving = false;
 
   constructor(
     private readonly parts: {
@@ -30,8 +30,16 @@ export class ReplicatedAccessDocuments implements AccessDocuments {
       readonly directory: Directory;
       readonly writer: MetaWriter;
       readonly time: TrustedClock;
+      readonly jobs: Jobs;
     },
-  ) {}
+  ) {
+    parts.jobs.add({
+      name: 'access_expiry',
+      holds: () => parts.writer.leads,
+      isDue: () => this.ending.size > 0,
+      work: () => this.removeEnded(),
+    });
+  }
 
   get hasCaughtUp(): boolean {
     return this.parts.driver.get(META_GROUP)?.hasCaughtUp === true;
@@ -77,21 +85,15 @@ export class ReplicatedAccessDocuments implements AccessDocuments {
   }
 
   /** Also removes the time to live that earlier releases gave such documents: it depends on the log's time alone. */
-  removeEnded(): void {
-    const { writer, time } = this.parts;
-    if (this.isRemoving || this.ending.size === 0 || !writer.leads) return;
-    const passedMs = time.earliestMs() - REMOVAL_DELAY_MS;
+  private async removeEnded(): Promise<void> {
+    const passedMs = this.parts.time.earliestMs() - REMOVAL_DELAY_MS;
     const operations: Operation[] = [];
     for (const [id, { endMs, ifMatch, hasTtl }] of this.ending) {
       if (endMs <= passedMs) operations.push({ op: 'delete', id, ifMatch });
       else if (hasTtl) operations.push({ ifMatch, ...putOf(id, this.all.get(id)!) });
       if (operations.length === REMOVALS_PER_WRITE) break;
     }
-    if (operations.length === 0) return;
-    this.isRemoving = true;
-    // After a failure, the next call tries again.
-    const end = (): void => void (this.isRemoving = false);
-    this.write(...operations).then(end, end);
+    if (operations.length > 0) await this.write(...operations);
   }
 
   private take({ id, body, commit_seq, expires_at }: ReturnType<typeof parseStored>): void {

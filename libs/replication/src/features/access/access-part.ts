@@ -12,7 +12,6 @@ export function accessPart(context: NodeContext): AccessPart {
   const documents = new ReplicatedAccessDocuments(context);
   return {
     operations: documents,
-    tick: () => documents.removeEnded(),
     directoryChanged: ({ meta, changes }) => documents.follow(meta.store, changes),
   };
 }
