@@ -19,7 +19,8 @@ test.each(Array.from({ length: SEEDS }, (_, at) => at + 1))('the copy equals the
     store.write({ puts, deletes });
   };
   for (let at = 0; at < 30; at++) write(base);
-  const doubled = new DoubledStore(base, copy);
+  // In a filter of one byte, most keys share their bit with a written one.
+  const doubled = new DoubledStore(base, copy, seed % 2 === 0 ? 1 : undefined);
   const rows = [...base.scan(ALL)];
   while (rows.length > 0) {
     for (let at = random(3); at > 0; at--) write(doubled);

@@ -1,5 +1,8 @@
-import { keyString, type KeyRange, type PinnedRows, type WriteSet } from '#state-machine';
+import type { KeyRange, PinnedRows, WriteSet } from '#state-machine';
 import type { StateStore } from '../../ports';
+
+/** After a million written keys, about a tenth of the other rows needs a lookup. */
+const FILTER_BYTES = 1_048_576;
 
 /**
  * A state that is being copied row by row into another store while it is written. Writes go to both stores, and rows
@@ -7,12 +10,15 @@ import type { StateStore } from '../../ports';
  */
 export class DoubledStore implements StateStore {
   readonly checkpoint?: (folder: string) => Promise<void>;
-  private readonly written = new Set<string>();
+  /** A Bloom filter of the written keys, so that the memory doesn't grow with the writes. */
+  private readonly written: Uint8Array;
 
   constructor(
     private readonly base: StateStore,
     private readonly copy: StateStore,
+    filterBytes = FILTER_BYTES,
   ) {
+    this.written = new Uint8Array(filterBytes);
     if (base.checkpoint) this.checkpoint = base.checkpoint.bind(base);
   }
 
@@ -32,13 +38,13 @@ export class DoubledStore implements StateStore {
     // The copy comes first: if its disk is full, the state has not changed and the same write can be retried.
     this.copy.write(writes);
     this.base.write(writes);
-    for (const [key] of writes.puts) this.written.add(keyString(key));
-    for (const key of writes.deletes) this.written.add(keyString(key));
+    for (const [key] of writes.puts) this.noteWritten(key);
+    for (const key of writes.deletes) this.noteWritten(key);
   }
 
-  /** Copies rows as they were when this store was created. */
+  /** Copies rows as they were when this store was created. Each row is passed once. */
   copyRows(rows: readonly (readonly [key: Uint8Array, value: Uint8Array])[]): void {
-    this.copy.write({ puts: rows.filter(([key]) => !this.written.has(keyString(key))), deletes: [] });
+    this.copy.write({ puts: rows.filter(([key]) => !this.wasWritten(key)), deletes: [] });
   }
 
   /** Flushes only the original state; the copy becomes durable when it is installed. */
@@ -62,4 +68,23 @@ export class DoubledStore implements StateStore {
     await this.base.close();
     await this.copy.close();
   }
+
+  private noteWritten(key: Uint8Array): void {
+    const bit = hashOf(key) % (this.written.length * 8);
+    this.written[bit >> 3]! |= 1 << (bit & 7);
+  }
+
+  /** For a row that is not copied yet. A put has added it to the copy, and a deletion has removed it from the state. */
+  private wasWritten(key: Uint8Array): boolean {
+    const bit = hashOf(key) % (this.written.length * 8);
+    if ((this.written[bit >> 3]! & (1 << (bit & 7))) === 0) return false;
+    return this.copy.get(key) !== undefined || this.base.get(key) === undefined;
+  }
+}
+
+/** FNV-1a. */
+function hashOf(key: Uint8Array): number {
+  let hash = 0x811c9dc5;
+  for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);
+  return hash >>> 0;
 }
