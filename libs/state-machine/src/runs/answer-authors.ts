@@ -1,10 +1,10 @@
 import { decodeOperation, encodeUtf8 } from '#codec';
 import { type PutOperation, RUN_IDS, RUN_TYPES, stringifyExactJson } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
+import { fieldsAt, jsonOfFields } from '../json/json-members';
 import type { CheckedPut } from '../objects/apply-write';
 import { readVersion } from '../query/matches';
 import { hasRunRules } from '../rows/rules-row';
-import { fieldsAt, jsonOfFields } from './json-members';
 import { itemsOf } from './run-fields';
 import { type Answer, isEntry, StoredRun } from './stored-run';
 

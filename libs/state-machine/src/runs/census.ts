@@ -1,6 +1,7 @@
 // Counts the unfinished runs of a namespace for metrics. The state may change between two steps, so the results are estimates.
 import { encodeUtf8 } from '#codec';
 import { RUN_IDS, RUN_TYPES, UNFINISHED_STATUSES } from '#contracts';
+import { fieldsAt } from '../json/json-members';
 import { findValue } from '../json/json-spans';
 import { readVersion } from '../query/matches';
 import { HeadRow, readLabels } from '../rows/head-row';
@@ -9,7 +10,6 @@ import { NO_VALUE } from '../store/format';
 import { headKey, keyAfter, prefixRange, tagKey, typeKey } from '../store/keys';
 import type { StateReader } from '../store/state-reader';
 import type { Steps } from '../store/steps';
-import { fieldsAt } from './json-members';
 import { isRunName } from './stored-run';
 import { isQueue } from './threads';
 

@@ -1,8 +1,8 @@
 // Parents and children. A parent lists the names of its unfinished children, and gets the outcome of each as a result.
 import { LIMITS, RUN_IDS, RUN_TYPES, type WaitStart } from '#contracts';
+import { jsonOfFields } from '../json/json-members';
 import { childKey, idOfChild, lineageBelow } from './lineage';
 import { storeOutcome } from './results';
-import { jsonOfFields } from './json-members';
 import { ITEM_BYTES } from './runs-commit';
 import { withSetbacks } from './setbacks';
 import { withOutcome } from './stays';

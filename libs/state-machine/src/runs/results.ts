@@ -1,9 +1,9 @@
 // The objects with the results of a run: those of `once`, and the outcomes of its sleeps and children.
 import { encodeUtf8 } from '#codec';
 import { type OnceResult, RUN_TYPES, type Tags, type WaitStart } from '#contracts';
+import { jsonOfFields } from '../json/json-members';
 import { lastRunOf } from './failures';
 import type { RunsCommit } from './runs-commit';
-import { jsonOfFields } from './json-members';
 import { resultsOf, type Sleep, type StoredRun, untilMs } from './stored-run';
 
 /** A client can replace the object of a closed sleep, and one report can read hundreds of them. */

@@ -1,6 +1,6 @@
 // The members of a run's body. Values of clients stay text, so that they keep their numbers and their order.
 import { parseExactJson, stringifyExactJson } from '#contracts';
-import { memberJson, visitMembers } from './json-members';
+import { memberJson, visitMembers } from '../json/json-members';
 
 /** Returns the items of a list that pass a check, with their numbers as written. Any other value is an empty list. */
 export function itemsOf<Item>(json: string, isItem: (item: unknown) => item is Item): readonly Item[] {
@@ -41,10 +41,10 @@ export class RunFields {
 
   static readonly EMPTY = new RunFields(new Map());
 
-  /** Reads the value at `start` of a stored text, and also returns the position behind it. Only an object has fields. */
-  static at(text: string, start: number): { readonly fields: RunFields; readonly end: number } {
+  /** Reads the value at `start` of stored JSON, and also returns the position behind it. Only an object has fields. */
+  static at(stored: Uint8Array, start: number): { readonly fields: RunFields; readonly end: number } {
     const fields = new Map<string, Field>();
-    const end = visitMembers(text, start, (name, json) => fields.set(name, new Field(json)));
+    const end = visitMembers(stored, start, (name, json) => fields.set(name, new Field(json)));
     return { fields: new RunFields(fields), end };
   }
 

@@ -10,6 +10,7 @@ import type {
   Tags,
 } from '#contracts';
 import type { BatchState } from '../batch/batch-state';
+import { fieldsAt } from '../json/json-members';
 import { applyWrite, type WriteContext } from '../objects/apply-write';
 import { readVersion } from '../query/matches';
 import type { ChangeRow } from '../rows/change-row';
@@ -19,7 +20,6 @@ import { headKeyOf, namespacePrefix, prefixRange } from '../store/keys';
 import type { Steps } from '../store/steps';
 import { applyOperation, commitStreams, noteStreamChange } from '../streams/apply-streams';
 import { isUnexpired, readStreamRow, type StreamRow } from '../streams/stream-row';
-import { fieldsAt } from './json-members';
 
 /** The work of reading, of deleting and of storing an object, however small it is. Fixed, because logs are replayed. */
 const OBJECT_BYTES = 512;

@@ -11,6 +11,7 @@ import {
   type Tags,
   UNFINISHED_STATUSES,
 } from '#contracts';
+import { memberAt } from '../json/json-spans';
 import { parseTime, ttlError } from '../objects/object-rules';
 import { RunFields } from './run-fields';
 import { LAST_MS, readStay, type Stay } from './stored-stay';
@@ -164,12 +165,11 @@ export class StoredRun {
 
   /** Returns `undefined` unless the object is a run of this format. */
   static parse(json: Uint8Array, { hasStayRules = true } = {}): StoredRun | undefined {
-    const text = decodeUtf8(json);
-    // The members before it are strings, in which quotes are escaped.
-    const bodyMember = text.indexOf(BODY_MEMBER);
-    if (bodyMember < 0) return undefined;
-    const { fields, end } = RunFields.at(text, bodyMember + BODY_MEMBER.length);
-    const meta = JSON.parse(text.slice(0, bodyMember) + text.slice(end)) as Record<string, unknown>;
+    const bodyStart = memberAt(json, 0, 'body');
+    if (bodyStart === undefined) return undefined;
+    const { fields, end } = RunFields.at(json, bodyStart);
+    const withoutBody = decodeUtf8(json, 0, bodyStart - BODY_MEMBER.length) + decodeUtf8(json, end);
+    const meta = JSON.parse(withoutBody) as Record<string, unknown>;
     const {
       id = '',
       type,

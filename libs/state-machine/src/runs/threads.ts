@@ -1,5 +1,6 @@
 import { encodeUtf8 } from '#codec';
 import { type Lease, LIMITS, RUN_IDS, RUN_TYPES } from '#contracts';
+import { fieldsAt } from '../json/json-members';
 import { findValue } from '../json/json-spans';
 import { dropLease, holdLease } from '../leases/apply-lease';
 import { readVersion } from '../query/matches';
@@ -10,7 +11,6 @@ import { endFamily, hasFailedParent, withKeptChildren } from './children';
 import { closeEvents, createEvents } from './events';
 import { storeFailure } from './failures';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
-import { fieldsAt } from './json-members';
 import { resumed } from './stays';
 import { isRunName, isUnfinished, resultsOf, StoredRun, timeText } from './stored-run';
 import { after, allows } from './transitions';

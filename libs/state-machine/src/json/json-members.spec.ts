@@ -4,7 +4,7 @@ import { fieldsAt, jsonOfFields } from './json-members';
 
 // Goal: splitting a body keeps every name and value. Method: a comparison with JSON.stringify, for texts full of marks.
 
-const text = fc.string({ unit: fc.constantFrom(...'"\\{}[],:aü😀\n') });
+const text = fc.string({ unit: fc.constantFrom(...'"\\{}[],:aü😀\n'), maxLength: 80, size: 'max' });
 const value = fc.oneof(text, fc.jsonValue(), fc.array(text), fc.dictionary(text, text));
 
 test('splits an object into the texts of its members, and joins them again', () => {
