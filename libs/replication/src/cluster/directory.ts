@@ -256,8 +256,8 @@ export class Directory {
     this.namespacesByName.set(document.ns, document);
     this.sortedDocuments.add(document);
     this.count(document, 1);
-    const { movingTo, erasing, scrubbing } = document;
-    if (movingTo !== undefined || erasing.length + scrubbing.length > 0) this.unsettledNames.add(document.ns);
+    const { movingTo, erasing, purging } = document;
+    if (movingTo !== undefined || erasing.length + purging.length > 0) this.unsettledNames.add(document.ns);
   }
 
   private forgetNamespace(ns: string): void {

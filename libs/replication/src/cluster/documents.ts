@@ -133,7 +133,7 @@ export interface NamespaceDocument {
   /** Groups that served it before and may still hold rows of it. */
   readonly erasing: readonly GroupId[];
   /** Groups that hold no rows of it any more, while files of their members may still hold bytes of it. */
-  readonly scrubbing: readonly Scrubbing[];
+  readonly purging: readonly Purge[];
   /**
    * Groups that served it before. They hold no rows of it, but their files, snapshots and backups may. These are only
    * rewritten in regions that a pin excludes, or for an erasure.
@@ -141,9 +141,9 @@ export interface NamespaceDocument {
   readonly visited: readonly GroupId[];
   /** The generation at which an erasure last had the files of `visited` rewritten. Their backups still exist. */
   readonly cleared?: number | undefined;
-  /** For each group of `visited` that a pin had scrubbed, the regions that may still have bytes. */
+  /** For each group of `visited` that a pin had purged, the regions that may still have bytes. */
   readonly confined?: Readonly<Record<number, readonly string[]>> | undefined;
-  /** The last restore points that its scrubbings have cost. */
+  /** The last restore points that its purges have cost. */
   readonly givenUp?: readonly GivenUp[] | undefined;
 }
 
@@ -163,14 +163,14 @@ export interface PatternDocument {
   /** Its earlier homes. They may have bytes of namespaces that have neither rows nor a document. */
   readonly formerHomes?: readonly GroupId[] | undefined;
   /** Groups outside its own pin whose files may still hold bytes of any name with the prefix. */
-  readonly scrubbing?: readonly PrefixScrubbing[] | undefined;
+  readonly purging?: readonly PrefixPurge[] | undefined;
   /** For groups outside its own pin, the regions that may still have such bytes. */
   readonly confined?: NamespaceDocument['confined'];
-  /** The last restore points that its scrubbings have cost. */
+  /** The last restore points that its purges have cost. */
   readonly givenUp?: readonly GivenUp[] | undefined;
 }
 
-export interface PrefixScrubbing extends Pick<Scrubbing, 'group' | 'index'> {
+export interface PrefixPurge extends Pick<Purge, 'group' | 'index'> {
   /** Set if the group had drafts of such names, which no document leads to. */
   readonly hadDrafts?: true;
 }
@@ -185,8 +185,11 @@ export interface HomeChange {
   readonly seqFloor: CommitSeq;
 }
 
-/** Requires the members of a group to erase from their disks everything that its log has removed up to this entry. */
-export interface Scrubbing {
+/**
+ * Requires the members of a group to erase from their disks everything that its log has removed up to this entry. Stored
+ * documents and status reports keep the older word for it, `scrubbing`.
+ */
+export interface Purge {
   readonly group: GroupId;
   /** 0 until the group's leader has chosen the entry. */
   readonly index: LogIndex;
@@ -216,7 +219,7 @@ export function neverPlaced(ns: string, home: GroupId): NamespaceDocument {
     generation: 0,
     movingTo: undefined,
     erasing: [],
-    scrubbing: [],
+    purging: [],
     visited: [],
   };
 }
@@ -255,7 +258,7 @@ export function groupBody(group: GroupDocument): string {
 }
 
 export function namespaceBody(document: NamespaceDocument): string {
-  const { settings, dropped, group, generation, movingTo, erasing, scrubbing, visited, cleared } = document;
+  const { settings, dropped, group, generation, movingTo, erasing, purging, visited, cleared } = document;
   const moving_to = movingTo ?? null;
   return JSON.stringify({
     settings,
@@ -264,7 +267,7 @@ export function namespaceBody(document: NamespaceDocument): string {
     generation,
     moving_to,
     erasing,
-    scrubbing,
+    scrubbing: purging,
     visited,
     cleared,
     confined: document.confined,
@@ -273,7 +276,7 @@ export function namespaceBody(document: NamespaceDocument): string {
 }
 
 export function patternBody(document: PatternDocument): string {
-  const { settings, dropped, homes, generation, change, scrubbing, confined } = document;
+  const { settings, dropped, homes, generation, change, purging, confined } = document;
   return JSON.stringify({
     settings,
     dropped,
@@ -282,7 +285,7 @@ export function patternBody(document: PatternDocument): string {
     generation,
     change,
     former_homes: document.formerHomes,
-    scrubbing,
+    scrubbing: purging,
     confined,
     given_up: document.givenUp,
   });
@@ -341,7 +344,7 @@ export function namespaceDocument({ id, body }: StoredObject): NamespaceDocument
     generation: body['generation'] as number,
     movingTo: body['moving_to'] === null ? undefined : groupId(body['moving_to'] as number),
     erasing: body['erasing'] as GroupId[],
-    scrubbing: (body['scrubbing'] as Scrubbing[] | undefined) ?? [],
+    purging: (body['scrubbing'] as Purge[] | undefined) ?? [],
     cleared: body['cleared'] as number | undefined,
     visited: (body['visited'] as GroupId[] | undefined) ?? [],
     confined: body['confined'] as NamespaceDocument['confined'],
@@ -359,7 +362,7 @@ export function patternDocument({ id, body }: StoredObject): PatternDocument {
     generation: body['generation'] as number,
     change: body['change'] as HomeChange | undefined,
     formerHomes: body['former_homes'] as GroupId[] | undefined,
-    scrubbing: body['scrubbing'] as PrefixScrubbing[] | undefined,
+    purging: body['scrubbing'] as PrefixPurge[] | undefined,
     confined: body['confined'] as PatternDocument['confined'],
     givenUp: body['given_up'] as GivenUp[] | undefined,
   };

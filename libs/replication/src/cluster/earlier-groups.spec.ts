@@ -1,7 +1,7 @@
 import { groupId } from '#contracts';
 import { neverPlaced, NO_SETTINGS, type NamespaceDocument, type NamespaceSettings } from './documents';
 import { expectedMembers } from './expected-members';
-import { confinedToPin, isScrubbedIn, withScrubbing } from './earlier-groups';
+import { confinedToPin, isPurgedIn, withPurge } from './earlier-groups';
 import { Patterns } from './patterns';
 
 const [ANYWHERE, IN_EU, NOW] = [groupId(1), groupId(2), groupId(3)];
@@ -19,7 +19,7 @@ const cluster = {
   namespaces: new Map(),
   patterns: new Patterns(),
   homeGroups: 1,
-} as Parameters<typeof withScrubbing>[1];
+} as Parameters<typeof withPurge>[1];
 
 const placed = (settings: Partial<NamespaceSettings>): NamespaceDocument => ({
   ...neverPlaced('agent://demo', NOW),
@@ -27,7 +27,7 @@ const placed = (settings: Partial<NamespaceSettings>): NamespaceDocument => ({
   visited: [ANYWHERE, IN_EU],
 });
 const scrubbed = (document: NamespaceDocument): readonly number[] =>
-  withScrubbing(document, cluster).scrubbing.map((one) => one.group);
+  withPurge(document, cluster).purging.map((one) => one.group);
 
 /** Goal: files that other namespaces share are only rewritten where a pin requires it. */
 describe('the earlier groups of a namespace', () => {
@@ -41,10 +41,10 @@ describe('the earlier groups of a namespace', () => {
     expect(scrubbed(placed(settings))).toEqual(groups);
   });
 
-  test('are scrubbed once in each excluded region', () => {
+  test('are purged once in each excluded region', () => {
     const document = placed({ regions: ['eu'] });
-    const [scrubbing] = withScrubbing(document, cluster).scrubbing;
-    expect(['eu', 'us'].filter((region) => isScrubbedIn(region, document, scrubbing!))).toEqual(['us']);
+    const [purging] = withPurge(document, cluster).purging;
+    expect(['eu', 'us'].filter((region) => isPurgedIn(region, document, purging!))).toEqual(['us']);
     const done = confinedToPin(document, ANYWHERE, cluster);
     expect(scrubbed(done)).toEqual([]);
     const moved = { ...done, settings: { ...NO_SETTINGS, regions: ['us'] } };

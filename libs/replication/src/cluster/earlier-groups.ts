@@ -1,7 +1,7 @@
 import { type GivenUp, type GroupId, logIndex } from '#contracts';
 import { patternOf } from '../group/prefix-map';
 import type { Directory } from './directory';
-import type { NamespaceDocument, NamespaceSettings, Scrubbing } from './documents';
+import type { NamespaceDocument, NamespaceSettings, Purge } from './documents';
 import { isWithin } from './effective-settings';
 import { hasEnded, wasRetired } from './groups-in-use';
 
@@ -13,7 +13,7 @@ type Documents = Pick<Directory, 'groups' | 'nodes' | 'namespaces' | 'homeGroups
 /** The past of a namespace, or of all names with the prefix `ns`. */
 type Past = Pick<NamespaceDocument, 'ns' | 'visited' | 'confined'>;
 
-export interface NamedScrubbing extends Scrubbing {
+export interface NamedPurge extends Purge {
   /** A namespace or a pattern, and its own settings. */
   readonly ns: string;
   readonly settings: NamespaceSettings;
@@ -68,46 +68,44 @@ export function withFormerHomes<Document extends NamespaceDocument>(
   };
 }
 
-/** Adds the scrubbing of all earlier groups that may have bytes outside of the namespace's own pin. */
-export function withScrubbing<Document extends NamespaceDocument>(
+/** Adds the purge of all earlier groups that may have bytes outside of the namespace's own pin. */
+export function withPurge<Document extends NamespaceDocument>(
   document: Document,
   documents: Documents,
 ): Document {
-  const { erasing, scrubbing, movingTo } = document;
+  const { erasing, purging, movingTo } = document;
   const pin = ownPin(document);
   if (pin === undefined || movingTo !== undefined) return document;
   const due = groupsOutside(pin, document, documents).filter(
     (group) =>
-      !erasing.includes(group) && !scrubbing.some((one) => one.group === group && one.keepsBackups !== true),
+      !erasing.includes(group) && !purging.some((one) => one.group === group && one.keepsBackups !== true),
   );
-  return { ...document, scrubbing: [...scrubbing, ...due.map((group) => ({ group, index: logIndex(0) }))] };
+  return { ...document, purging: [...purging, ...due.map((group) => ({ group, index: logIndex(0) }))] };
 }
 
-/** Returns the scrubbings whose entries are chosen. Those of a pattern begin together, so that one base serves all. */
-export function begunScrubbings(
-  directory: Pick<Directory, 'unsettled' | 'patterns'>,
-): readonly NamedScrubbing[] {
-  const isChosen = ({ index }: Scrubbing): boolean => index > 0;
+/** Returns the purges whose entries are chosen. Those of a pattern begin together, so that one base serves all. */
+export function begunPurges(directory: Pick<Directory, 'unsettled' | 'patterns'>): readonly NamedPurge[] {
+  const isChosen = ({ index }: Purge): boolean => index > 0;
   const patterns = directory.patterns
-    .scrubbing()
-    .map(({ prefix, settings, scrubbing = [] }) => ({ ns: patternOf(prefix), settings, scrubbing }))
-    .filter(({ scrubbing }) => scrubbing.every(isChosen));
-  return [...directory.unsettled(), ...patterns].flatMap(({ ns, settings, scrubbing }) =>
-    scrubbing.filter(isChosen).map((chosen) => ({ ns, settings, key: scrubbingKey(ns, chosen), ...chosen })),
+    .purging()
+    .map(({ prefix, settings, purging = [] }) => ({ ns: patternOf(prefix), settings, purging }))
+    .filter(({ purging }) => purging.every(isChosen));
+  return [...directory.unsettled(), ...patterns].flatMap(({ ns, settings, purging }) =>
+    purging.filter(isChosen).map((chosen) => ({ ns, settings, key: purgeKey(ns, chosen), ...chosen })),
   );
 }
 
-/** Whether the nodes of a region take part in a scrubbing. An erasure concerns all, a pin those outside of it. */
-export function isScrubbedIn(
+/** Whether the nodes of a region take part in a purge. An erasure concerns all, a pin those outside of it. */
+export function isPurgedIn(
   region: string,
   { settings }: Pick<NamespaceDocument, 'settings'>,
-  { keepsBackups }: Scrubbing,
+  { keepsBackups }: Purge,
 ): boolean {
   return keepsBackups === true || settings.regions?.includes(region) === false;
 }
 
-/** Identifies a scrubbing in the status of a node. */
-export function scrubbingKey(ns: string, { group, index, keepsBackups }: Scrubbing): string {
+/** Identifies a purge in the status of a node. */
+export function purgeKey(ns: string, { group, index, keepsBackups }: Purge): string {
   return `${group} ${index} ${keepsBackups === true ? 'erasure' : 'pin'} ${ns}`;
 }
 

@@ -34,7 +34,7 @@ const namespaceIn = (group: GroupId, changes: Partial<NamespaceDocument> = {}) =
         generation: 1,
         movingTo: undefined,
         erasing: [],
-        scrubbing: [],
+        purging: [],
         visited: [],
         ...changes,
         ...VERSION,
@@ -69,7 +69,7 @@ test('a namespace needs the group that serves it and the one that it is moving t
 test('a group that still has to erase a namespace only ends if it has lost its quorum', () => {
   const leaving = nodesOf([1, 'eu', 'active'], [3, 'ap', 'leaving']);
   const removed = nodesOf([1, 'eu', 'active'], [3, 'ap', 'removed']);
-  for (const changes of [{ erasing: [GROUP] }, { scrubbing: [{ group: GROUP, index: 5 as LogIndex }] }]) {
+  for (const changes of [{ erasing: [GROUP] }, { purging: [{ group: GROUP, index: 5 as LogIndex }] }]) {
     const namespaces = namespaceIn(ELSEWHERE, changes);
     expect(hasEnded(pinned(3), { nodes: leaving, namespaces })).toBe(false);
     expect(hasEnded(pinned(3), { nodes: removed, namespaces })).toBe(true);

@@ -28,11 +28,11 @@ export function isOnlyTarget(group: GroupId, directory: Directory): boolean {
 
 /** Whether a group still has to erase rows or bytes of a namespace that has left it. */
 function hasLeftovers(group: GroupId, documents: Omit<Documents, 'nodes'>): boolean {
-  for (const { erasing, scrubbing } of documents.unsettled?.() ?? documents.namespaces.values()) {
-    if (erasing.includes(group) || scrubbing.some((one) => one.group === group)) return true;
+  for (const { erasing, purging } of documents.unsettled?.() ?? documents.namespaces.values()) {
+    if (erasing.includes(group) || purging.some((one) => one.group === group)) return true;
   }
-  const patterns = documents.patterns?.scrubbing() ?? [];
-  return patterns.some(({ scrubbing }) => scrubbing?.some((due) => due.group === group));
+  const patterns = documents.patterns?.purging() ?? [];
+  return patterns.some(({ purging }) => purging?.some((due) => due.group === group));
 }
 
 /** Whether a group neither serves a namespace nor has to erase one. */

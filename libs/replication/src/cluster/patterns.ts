@@ -10,7 +10,7 @@ export class Patterns {
   private documents = new PrefixMap<StoredPattern>();
   private readonly effectiveByPrefix = new Map<string, NamespaceSettings>();
   private readonly pendingPrefixes = new Set<string>();
-  private readonly scrubbingPrefixes = new Set<string>();
+  private readonly purgingPrefixes = new Set<string>();
   private usedGroups: ReadonlySet<GroupId> | undefined;
   private count = 0;
 
@@ -39,8 +39,8 @@ export class Patterns {
   }
 
   /** Returns the patterns whose bytes still have to leave the regions outside their pin. */
-  scrubbing(): readonly StoredPattern[] {
-    return [...this.scrubbingPrefixes].flatMap((prefix) => this.get(prefix) ?? []);
+  purging(): readonly StoredPattern[] {
+    return [...this.purgingPrefixes].flatMap((prefix) => this.get(prefix) ?? []);
   }
 
   /** Returns all patterns that match a name or a prefix, also those whose settings were deleted. */
@@ -99,15 +99,15 @@ export class Patterns {
     this.documents.set(document.prefix, document);
     if (document.isPending) this.pendingPrefixes.add(document.prefix);
     else this.pendingPrefixes.delete(document.prefix);
-    if ((document.scrubbing ?? []).length > 0) this.scrubbingPrefixes.add(document.prefix);
-    else this.scrubbingPrefixes.delete(document.prefix);
+    if ((document.purging ?? []).length > 0) this.purgingPrefixes.add(document.prefix);
+    else this.purgingPrefixes.delete(document.prefix);
     this.changed();
   }
 
   clear(): void {
     this.documents = new PrefixMap();
     this.pendingPrefixes.clear();
-    this.scrubbingPrefixes.clear();
+    this.purgingPrefixes.clear();
     this.changed();
   }
 

@@ -82,7 +82,7 @@ export interface NodeStatus extends Partial<BalanceStatus>, Partial<RegionStatus
   readonly awaitsSnapshot?: boolean;
   /** The position of the meta group in its oldest named snapshot; 0 while it takes one. Absent if it has none. */
   readonly oldestSnapshotSeq?: number;
-  /** The scrubbings that it has completed, by their keys, with the restore points that each cost. Absent from older nodes. */
+  /** The purges that it has completed, by their keys, with the restore points that each cost. Absent from older nodes. */
   readonly scrubbed?: Readonly<Record<string, readonly GivenUp[]>>;
   /** The last rounds of erasures that cost it restore points. */
   readonly rounds?: readonly RoundLoss[];

@@ -166,7 +166,7 @@ test('a move to a lost region can be cancelled, and its node removed', async () 
   expect(await host.drive(outcomeOf(node.admin.removeNode('node-2')))).toBeUndefined();
   await runForAWhile(host);
   expect(node.directory.nodes.get(memberId(2))?.state).toBe('removed');
-  expect(node.directory.namespaces.get(NS)).toMatchObject({ erasing: [], scrubbing: [] });
+  expect(node.directory.namespaces.get(NS)).toMatchObject({ erasing: [], purging: [] });
   await host.crash(false);
 });
 
@@ -185,7 +185,7 @@ test('a lost node is removed although a group without namespaces needs its vote'
   expect(await host.drive(outcomeOf(node.admin.removeNode('node-2')))).toBeUndefined();
   await runForAWhile(host);
   expect(node.directory.nodes.get(memberId(2))?.state).toBe('removed');
-  expect(node.directory.namespaces.get(NS)).toMatchObject({ erasing: [], scrubbing: [] });
+  expect(node.directory.namespaces.get(NS)).toMatchObject({ erasing: [], purging: [] });
   await host.crash(false);
 });
 

@@ -148,7 +148,7 @@ const PRODUCT_BUGS = {
   leaveQueues: [['state-machine/src/runs/repair.js', 'yield* continueRepair(threads, owed);', ';']],
   /** The pin of a prefix counts as active while the files of other regions still have its data. */
   activeBeforeErased: [
-    ['replication/src/features/namespaces/namespace-views.js', 'scrubbings.length > 0', 'false'],
+    ['replication/src/features/namespaces/namespace-views.js', 'purges.length > 0', 'false'],
   ],
   /** Idle handlers continue although their namespace has reached `max_running`. */
   wakeBeyondLimit: [['state-machine/src/runs/running-limit.js', 'this.free-- > 0', 'true']],

@@ -77,7 +77,7 @@ export class ClosingSteps {
     await writer.writeNamespace({
       ...document,
       cleared: document.generation,
-      scrubbing: earlier.map((one) => ({ group: one, ...scope })),
+      purging: earlier.map((one) => ({ group: one, ...scope })),
     });
     return false;
   }
@@ -100,6 +100,6 @@ export function isSettled(directory: Directory, group: GroupId, ns: string): boo
   return (
     document.group === group &&
     document.movingTo === undefined &&
-    document.erasing.length + document.scrubbing.length === 0
+    document.erasing.length + document.purging.length === 0
   );
 }

@@ -10,12 +10,12 @@ import type { BackupPort } from '../snapshots/backup-port';
 import type { NodeSnapshots } from '../snapshots/node-snapshots';
 import type { Removal } from '../snapshots/part-rewrite';
 import type { Directory } from '../../cluster/directory';
-import type { Scrubbing } from '../../cluster/documents';
+import type { Purge } from '../../cluster/documents';
 import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-status';
 import type { LogStore } from '../../ports';
 import type { NodeTime } from '../../group/log-time';
 import type { Replica } from '../../group/replica';
-import { begunScrubbings, isScrubbedIn, type NamedScrubbing } from '../../cluster/earlier-groups';
+import { begunPurges, isPurgedIn, type NamedPurge } from '../../cluster/earlier-groups';
 import type { Jobs } from '../../jobs/jobs';
 import type { Pass } from '../../jobs/pass';
 import type { DerivedData } from './derived-data';
@@ -37,7 +37,7 @@ export interface DataEraserOptions extends StateRewriterOptions {
   readonly isOpened: () => boolean;
 }
 
-/** The progress of a scrubbing or a round. The work has to wait several times, and must not start again each time. */
+/** The progress of a purge or a round. The work has to wait several times, and must not start again each time. */
 interface Progress {
   readonly replica: Replica | undefined;
   step: 'copies' | 'log' | 'backups' | 'done';
@@ -64,7 +64,7 @@ export class DataEraser {
   /** Set when a leader waits for this node to confirm an erasure, perhaps of a group without a replica here. */
   isConfirming = false;
   private readonly states: StateRewriter;
-  private readonly scrubbings = new Map<string, Progress>();
+  private readonly purges = new Map<string, Progress>();
   private readonly rounds = new WeakMap<Replica, Progress & { readonly index: LogIndex }>();
   private readonly erased = new WeakMap<Replica, Erased>();
   private losses: readonly RoundLoss[] = [];
@@ -92,7 +92,7 @@ export class DataEraser {
 
   /** Returns the completed work, for the node's status. */
   report(): Pick<NodeStatus, 'scrubbed' | 'rounds'> {
-    const done = [...this.scrubbings].filter(([, { step }]) => step === 'done');
+    const done = [...this.purges].filter(([, { step }]) => step === 'done');
     return {
       scrubbed: Object.fromEntries(done.map(([key, { givenUp }]) => [key, givenUp])),
       rounds: this.losses,
@@ -112,10 +112,10 @@ export class DataEraser {
   /** A group that waits or fails doesn't delay the others. */
   private async eraseAll(pass: Pass): Promise<void> {
     const works = [
-      ...this.dueScrubbings(pass),
+      ...this.duePurges(pass),
       ...this.dueRounds(pass),
       ...this.dueStrays(),
-      ...this.duePurge(),
+      ...this.dueLogPurge(),
     ];
     this.isConfirming = false;
     if (works.length === 0) this.cuts.clear();
@@ -125,16 +125,16 @@ export class DataEraser {
     }
   }
 
-  private *dueScrubbings(pass: Pass): Generator<() => Promise<void>> {
+  private *duePurges(pass: Pass): Generator<() => Promise<void>> {
     const { directory, driver, region } = this.options;
-    const all = begunScrubbings(directory);
+    const all = begunPurges(directory);
     const keys = new Set(all.map(({ key }) => key));
-    for (const key of this.scrubbings.keys()) if (!keys.has(key)) this.scrubbings.delete(key);
+    for (const key of this.purges.keys()) if (!keys.has(key)) this.purges.delete(key);
     for (const group of new Set(all.map((one) => one.group))) {
       const replica = driver.get(group);
       const ofGroup = all.filter((one) => one.group === group);
       const open = ofGroup.filter(
-        (named) => isScrubbedIn(region, named, named) && this.scrubbings.get(named.key)?.step !== 'done',
+        (named) => isPurgedIn(region, named, named) && this.purges.get(named.key)?.step !== 'done',
       );
       if (open.length === 0 && replica !== undefined) {
         // Leaders of older releases only read these two numbers.
@@ -143,8 +143,8 @@ export class DataEraser {
       }
       const due = open.filter(({ index }) => index <= (replica?.releasable ?? index));
       // Those that have begun share their progress, and complete first.
-      const begun = due.filter(({ key }) => this.scrubbings.has(key));
-      if (due.length > 0) yield () => this.scrub(pass, group, replica, begun.length > 0 ? begun : due);
+      const begun = due.filter(({ key }) => this.purges.has(key));
+      if (due.length > 0) yield () => this.purge(pass, group, replica, begun.length > 0 ? begun : due);
     }
   }
 
@@ -163,29 +163,29 @@ export class DataEraser {
     if (groups.length > 0) yield () => snapshots.rewriter.remove([], groups);
   }
 
-  private *duePurge(): Generator<() => Promise<boolean>> {
+  private *dueLogPurge(): Generator<() => Promise<boolean>> {
     const { directory, log, isGivingUp } = this.options;
     const isWaitedFor =
       directory.unsettled().next().done !== true ||
-      directory.patterns.scrubbing().length > 0 ||
+      directory.patterns.purging().length > 0 ||
       this.isConfirming;
     if ((log.holdsForgotten || (log.holdsAside && isWaitedFor)) && !isGivingUp()) yield () => log.purge();
   }
 
   /** A node without a replica of the group can still have parts of it in its snapshots and backups. */
-  private async scrub(
+  private async purge(
     pass: Pass,
     group: GroupId,
     replica: Replica | undefined,
-    due: readonly NamedScrubbing[],
+    due: readonly NamedPurge[],
   ): Promise<void> {
     const { backups } = this.options;
     const to = lastIndexOf(due);
-    const known = this.scrubbings.get(due[0]?.key ?? '');
+    const known = this.purges.get(due[0]?.key ?? '');
     // A replica that was opened in the meantime has other files.
     const progress: Progress =
       known && known.replica === replica ? known : { replica, step: 'copies', givenUp: known?.givenUp ?? [] };
-    for (const { key } of due) this.scrubbings.set(key, progress);
+    for (const { key } of due) this.purges.set(key, progress);
     if (progress.step === 'copies') {
       const removals = due.map(({ ns, index, keepsObjects }): Removal => ({
         ns,
@@ -287,8 +287,8 @@ function waits(pass: Pass, reason: string): false {
   return false;
 }
 
-function lastIndexOf(scrubbings: readonly Scrubbing[]): LogIndex {
-  return Math.max(...scrubbings.map(({ index }) => index)) as LogIndex;
+function lastIndexOf(purges: readonly Purge[]): LogIndex {
+  return Math.max(...purges.map(({ index }) => index)) as LogIndex;
 }
 
 /** The objects have left the snapshots before the round, but snapshots from the time of an erasure have its filter. */

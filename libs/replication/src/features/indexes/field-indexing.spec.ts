@@ -37,7 +37,7 @@ function set(indexes: readonly string[], more: Partial<NamespaceDocument> = {}):
     ...served,
     movingTo: undefined,
     erasing: [],
-    scrubbing: [],
+    purging: [],
     visited: [],
     ...more,
     settings: { ...NO_SETTINGS, indexes },

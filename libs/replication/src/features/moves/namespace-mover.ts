@@ -1,8 +1,8 @@
 import { type Command, type GroupId, logIndex } from '#contracts';
 import { hasDraft, mayBeForgotten, readNamespace, wasWritten } from '#state-machine';
 import type { Versioned } from '../../cluster/directory';
-import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
-import { confinedToPin, withGroup, withoutGroup, withScrubbing } from '../../cluster/earlier-groups';
+import type { NamespaceDocument, Purge } from '../../cluster/documents';
+import { confinedToPin, withGroup, withoutGroup, withPurge } from '../../cluster/earlier-groups';
 import { acceptsNamespaces, cannotErase, wasRetired } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import { unlessRejected } from '../../errors';
@@ -13,7 +13,7 @@ import { submitStep } from '../../jobs/steps';
 import type { Arrivals } from './arrivals';
 import { dropRows } from './namespace-copy';
 import { cancelledAt, type OldGroup } from './old-group';
-import { ScrubbingReports, WHOLE_LOG } from './scrubbing-reports';
+import { PurgeReports, WHOLE_LOG } from './purge-reports';
 
 export interface NamespaceMoverOptions extends NodeContext {
   readonly arrivals: Arrivals;
@@ -38,11 +38,11 @@ export interface NamespaceMoverOptions extends NodeContext {
 export class NamespaceMover {
   /** Its subjects are the names of namespaces. */
   readonly job: ScheduledJob<string>;
-  private readonly reports: ScrubbingReports;
+  private readonly reports: PurgeReports;
 
   constructor(private readonly options: NamespaceMoverOptions) {
     const { jobs, directory } = options;
-    this.reports = new ScrubbingReports(options);
+    this.reports = new PurgeReports(options);
     this.job = jobs.add({
       name: 'namespace_move',
       subjects: () => Array.from(directory.unsettled(), ({ ns }) => ns),
@@ -61,7 +61,7 @@ export class NamespaceMover {
   private workOn(ns: string): ((pass: Pass) => Promise<void>) | undefined {
     const document = this.options.directory.namespaces.get(ns);
     if (document === undefined) return undefined;
-    const { group, movingTo, erasing, scrubbing } = document;
+    const { group, movingTo, erasing, purging } = document;
     const { groups } = this.options.directory;
     if (movingTo !== undefined) {
       const known = this.ledReplica(group)?.ownership.get(ns);
@@ -75,18 +75,18 @@ export class NamespaceMover {
     }
     const left = erasing.map((one) => this.ledReplica(one)).find((replica) => replica !== undefined);
     if (left !== undefined) return () => this.erase(document, left);
-    for (const one of scrubbing) {
+    for (const one of purging) {
       const replica = this.ledReplica(one.group);
       const isResponsible = wasRetired(groups.get(one.group))
         ? this.options.writer.leads
         : replica !== undefined;
       if (!isResponsible) continue;
       if (one.index > 0) return (pass) => this.finish(pass, document, one, replica);
-      const chosen = scrubbing.with(scrubbing.indexOf(one), { ...one, index: replica?.applied ?? WHOLE_LOG });
-      return () => this.options.writer.writeNamespace({ ...document, scrubbing: chosen });
+      const chosen = purging.with(purging.indexOf(one), { ...one, index: replica?.applied ?? WHOLE_LOG });
+      return () => this.options.writer.writeNamespace({ ...document, purging: chosen });
     }
     if (!this.options.writer.leads) return undefined;
-    const lost = [...erasing, ...scrubbing.map((one) => one.group)].find((one) =>
+    const lost = [...erasing, ...purging.map((one) => one.group)].find((one) =>
       cannotErase(one, this.options.directory),
     );
     return lost === undefined ? undefined : () => this.abandon(document, lost);
@@ -114,7 +114,7 @@ export class NamespaceMover {
       generation: cancelledAt(document),
       movingTo: undefined,
       erasing: [...new Set([...document.erasing.filter((one) => one !== target.group), ...left])],
-      scrubbing: document.scrubbing.filter((one) => one.group !== target.group),
+      purging: document.purging.filter((one) => one.group !== target.group),
     });
   }
 
@@ -145,17 +145,15 @@ export class NamespaceMover {
     await this.write({
       ...document,
       erasing: document.erasing.filter((one) => one !== group),
-      scrubbing: document.scrubbing.map((one) =>
-        one.group === group ? { ...one, index: logIndex(0) } : one,
-      ),
+      purging: document.purging.map((one) => (one.group === group ? { ...one, index: logIndex(0) } : one)),
     });
   }
 
-  /** Ends a scrubbing once all nodes that take part in it have reported it. */
+  /** Ends a purge once all nodes that take part in it have reported it. */
   private async finish(
     pass: Pass,
     document: Versioned<NamespaceDocument>,
-    done: Scrubbing,
+    done: Purge,
     replica: Replica | undefined,
   ): Promise<void> {
     const { ns } = document;
@@ -171,7 +169,7 @@ export class NamespaceMover {
     }
     await this.options.writer.writeNamespace({
       ...(keepsBackups ? document : confinedToPin(document, group, directory)),
-      scrubbing: document.scrubbing.filter((one) => one !== done),
+      purging: document.purging.filter((one) => one !== done),
       givenUp: result.givenUp,
     });
   }
@@ -182,11 +180,11 @@ export class NamespaceMover {
     await this.options.writer.writeNamespace({
       ...(wasRetired(this.options.directory.groups.get(group)) ? document : withoutGroup(document, group)),
       erasing: document.erasing.filter((one) => one !== group),
-      scrubbing: document.scrubbing.filter((one) => one.group !== group),
+      purging: document.purging.filter((one) => one.group !== group),
     });
   }
 
   private write(document: Versioned<NamespaceDocument>): Promise<void> {
-    return this.options.writer.writeNamespace(withScrubbing(document, this.options.directory));
+    return this.options.writer.writeNamespace(withPurge(document, this.options.directory));
   }
 }

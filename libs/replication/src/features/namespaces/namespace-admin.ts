@@ -15,7 +15,7 @@ import {
   type NamespaceSettings,
   NO_SETTINGS,
 } from '../../cluster/documents';
-import { withFormerHomes, withScrubbing } from '../../cluster/earlier-groups';
+import { withFormerHomes, withPurge } from '../../cluster/earlier-groups';
 import { effectiveSettings } from '../../cluster/effective-settings';
 import { type GroupTimes, timeAheadMs, timeGap } from '../../cluster/group-times';
 import { cannotBegin, isGivenUp, isServing, wasEnded } from '../../cluster/groups-in-use';
@@ -34,7 +34,7 @@ import type { NamespaceOperations, NamespaceView } from './namespace-operations'
 import { namespaceView, patternView } from './namespace-views';
 import { newGroup } from './new-group';
 import { beyondPatterns, refuseConflictingPins, refuseLiftingPin } from './pattern-rules';
-import { withoutAllowedGroups } from './prefix-scrubbings';
+import { withoutAllowedGroups } from './prefix-purges';
 
 export interface NamespaceAdminOptions extends GroupTimes {
   readonly member: MemberId;
@@ -285,7 +285,7 @@ export class NamespaceAdmin implements NamespaceOperations {
     const keepsPin =
       document.settings.inheritedFrom === undefined &&
       document.settings.regions?.join() === settings.regions?.join();
-    return withScrubbing(keepsPin ? placed : withFormerHomes(placed, directory), directory);
+    return withPurge(keepsPin ? placed : withFormerHomes(placed, directory), directory);
   }
 
   /** A namespace that was handed over to a group that has ended since continues to another one, from its old rows. */

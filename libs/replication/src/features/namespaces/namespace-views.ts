@@ -9,13 +9,13 @@ import { patternOf } from '../../group/prefix-map';
 import type { NamespaceView } from './namespace-operations';
 
 export function namespaceView(document: NamespaceDocument, directory: Directory): NamespaceView {
-  const { ns, settings, dropped, group, movingTo, erasing, scrubbing } = document;
+  const { ns, settings, dropped, group, movingTo, erasing, purging } = document;
   const enclosing = directory.patterns.settingsOf(ns);
   const effective = dropped ? enclosing : directory.settingsOf(ns);
   const awaitsMove = enclosing !== undefined && !isPlacedBy(effective, group, directory);
   const awaitsPattern = directory.patterns
     .enclosing(ns)
-    .some((pattern) => mayScrub(pattern, document, directory));
+    .some((pattern) => mayPurge(pattern, document, directory));
   return {
     ns,
     settings,
@@ -24,7 +24,7 @@ export function namespaceView(document: NamespaceDocument, directory: Directory)
     group,
     movingTo,
     isMoving: movingTo !== undefined || awaitsMove,
-    isErasing: erasing.length + scrubbing.length > 0 || awaitsPattern,
+    isErasing: erasing.length + purging.length > 0 || awaitsPattern,
     givenUp: document.givenUp,
     replicas: replicasOf(movingTo ?? group, directory),
   };
@@ -41,11 +41,11 @@ export function patternView(
   const unsettled = [...directory.unsettled()].filter(({ ns }) => ns.startsWith(prefix));
   const isMisplaced = (ns: string, holder: GroupId): boolean =>
     !isPlacedBy(directory.settingsOf(ns), holder, directory);
-  const hasMisplacedCopies = ({ ns, erasing, scrubbing }: NamespaceDocument): boolean =>
-    erasing.some((left) => isMisplaced(ns, left)) || scrubbing.some(({ keepsBackups }) => !keepsBackups);
-  const scrubbings = patterns
-    .scrubbing()
-    .flatMap((other) => (overlaps(other.prefix, prefix) ? (other.scrubbing ?? []) : []));
+  const hasMisplacedCopies = ({ ns, erasing, purging }: NamespaceDocument): boolean =>
+    erasing.some((left) => isMisplaced(ns, left)) || purging.some(({ keepsBackups }) => !keepsBackups);
+  const purges = patterns
+    .purging()
+    .flatMap((other) => (overlaps(other.prefix, prefix) ? (other.purging ?? []) : []));
   return {
     ns: patternOf(prefix),
     settings,
@@ -56,21 +56,21 @@ export function patternView(
     movingTo: change?.to[0],
     isMoving:
       patterns.pending().some((pending) => overlaps(pending.prefix, prefix)) ||
-      scrubbings.some(({ index }) => index === 0) ||
+      purges.some(({ index }) => index === 0) ||
       unsettled.some((document) => isMisplaced(document.ns, document.group)),
-    isErasing: scrubbings.length > 0 || unsettled.some(hasMisplacedCopies),
+    isErasing: purges.length > 0 || unsettled.some(hasMisplacedCopies),
     givenUp,
     replicas: replicasOf(change?.to[0] ?? group, directory),
   };
 }
 
 /** Whether a pattern still has to erase bytes that one of its namespaces has left outside the pin. */
-function mayScrub(
-  { settings: { regions }, isPending, scrubbing = [] }: PatternDocument,
+function mayPurge(
+  { settings: { regions }, isPending, purging = [] }: PatternDocument,
   document: NamespaceDocument,
   directory: Directory,
 ): boolean {
-  const isSettled = !isPending && scrubbing.length === 0;
+  const isSettled = !isPending && purging.length === 0;
   return !isSettled && regions !== undefined && groupsOutside(regions, document, directory).length > 0;
 }
 

@@ -6,7 +6,7 @@ import type { MovesPart } from '../moves/moves-part';
 import { HomeChanges } from './home-changes';
 import { NamespaceAdmin } from './namespace-admin';
 import { PatternReconciler } from './pattern-reconciler';
-import { PrefixScrubbings } from './prefix-scrubbings';
+import { PrefixPurges } from './prefix-purges';
 
 export interface NamespacesPart extends NodePart {
   readonly operations: NamespaceAdmin;
@@ -18,7 +18,7 @@ export function namespacesPart(context: NodeContext, { cancelMove }: MovesPart):
   const operations = new NamespaceAdmin({ ...context, cancelMove });
   const reconciler = new PatternReconciler({ ...context, namespaces: operations });
   const homes = new HomeChanges(context);
-  const scrubbings = new PrefixScrubbings(context);
+  const purges = new PrefixPurges(context);
   const placing = jobs.add({
     name: 'pattern_placement',
     ...ledReplicas(driver),
@@ -26,17 +26,17 @@ export function namespacesPart(context: NodeContext, { cancelMove }: MovesPart):
     work: (pass, replica) =>
       replica.group === META_GROUP ? reconciler.advance(pass) : homes.advance(replica),
   });
-  const scrubbing = jobs.add({
+  const purging = jobs.add({
     name: 'pattern_erasure',
     ...ledReplicas(driver),
-    isDue: () => directory.patterns.scrubbing().length > 0,
-    work: (pass, replica) => scrubbings.advance(pass, replica),
+    isDue: () => directory.patterns.purging().length > 0,
+    work: (pass, replica) => purges.advance(pass, replica),
   });
   return {
     operations,
     // Each step changes a document, which may allow the next step.
     directoryChanged: () => {
-      for (const job of [placing, scrubbing]) for (const replica of [...driver.all()]) job.wake(replica);
+      for (const job of [placing, purging]) for (const replica of [...driver.all()]) job.wake(replica);
     },
   };
 }

@@ -16,7 +16,7 @@ import { DEFAULT_GROUP, homeGroupIds } from '../../group/default-group';
 import type { Pass } from '../../jobs/pass';
 import type { NamespaceAdmin } from './namespace-admin';
 import { newGroup, type NewGroupOptions } from './new-group';
-import { withScrubbings } from './prefix-scrubbings';
+import { withPurges } from './prefix-purges';
 
 export interface PatternReconcilerOptions extends NewGroupOptions, GroupTimes, Pick<NodeContext, 'writer'> {
   readonly namespaces: Pick<NamespaceAdmin, 'placeAgain' | 'move'>;
@@ -29,7 +29,7 @@ const CONCURRENT_MOVES = 32;
 
 /**
  * Brings a change of a pattern to its namespaces, on the leader of the meta group. First the pattern gets homes in its
- * placement, for new namespaces. Then the existing ones move, and `PrefixScrubbings` erases their old bytes.
+ * placement, for new namespaces. Then the existing ones move, and `PrefixPurges` erases their old bytes.
  */
 export class PatternReconciler {
   /** The namespaces that remain to be placed, so that a step doesn't read all documents. */
@@ -125,7 +125,7 @@ export class PatternReconciler {
       this.queues.set(pattern, queue);
     }
     if (queue.length === 0)
-      return writer.writePattern({ ...withScrubbings(pattern, directory), isPending: false });
+      return writer.writePattern({ ...withPurges(pattern, directory), isPending: false });
     // A move to an outdated target doesn't count: it may never end.
     const moving = [...directory.unsettled()].filter(
       (document) => document.movingTo !== undefined && matches(document) && this.obeys(document),

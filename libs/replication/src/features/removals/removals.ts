@@ -96,9 +96,9 @@ export class Removals implements RemovalOperations {
     if (directory.namespaces.get(ns)?.dropped === false) await this.namespaces.remove(ns);
     const document = directory.namespaces.get(ns);
     if (document !== undefined) {
-      const { group, movingTo, erasing, scrubbing, visited } = document;
+      const { group, movingTo, erasing, purging, visited } = document;
       const isSettled =
-        group === replica.group && movingTo === undefined && erasing.length + scrubbing.length === 0;
+        group === replica.group && movingTo === undefined && erasing.length + purging.length === 0;
       if (!isSettled) return;
       await this.markGroups(earlierGroups(document, directory));
       if (visited.length > 0) await writer.writeNamespace({ ...document, visited: [], confined: undefined });

@@ -88,7 +88,7 @@ export class UnusedRoutes {
     const document = directory.namespaces.get(ns);
     if (!document?.dropped || document.group !== group || document.movingTo !== undefined) return undefined;
     const hasLeftovers =
-      document.erasing.length + document.scrubbing.length + earlierGroups(document, directory).length > 0;
+      document.erasing.length + document.purging.length + earlierGroups(document, directory).length > 0;
     const isAtHome = directory.homeOf(ns) === group && ownership.isHomeOf(ns);
     return isAtHome && !hasLeftovers ? document : undefined;
   }

@@ -2,7 +2,7 @@
 import { commitSeq, type CommitSeq, type GroupId, StateError } from '#contracts';
 import type { Directory, Versioned } from '../../cluster/directory';
 import { type NamespaceDocument, NO_SETTINGS } from '../../cluster/documents';
-import { withoutGroup, withScrubbing } from '../../cluster/earlier-groups';
+import { withoutGroup, withPurge } from '../../cluster/earlier-groups';
 import { isGivenUp } from '../../cluster/groups-in-use';
 import { reopenCommand } from '../../cluster/lost-names';
 import { type Placement, placementOf } from '../../cluster/namespace-placement';
@@ -93,8 +93,8 @@ export function reopenedPattern(
 }
 
 /** Returns the groups that may have rows or bytes of a namespace from a move that has not ended. */
-export function groupsWithLeftovers({ movingTo, erasing, scrubbing }: NamespaceDocument): readonly GroupId[] {
-  return [...(movingTo === undefined ? [] : [movingTo]), ...erasing, ...scrubbing.map(({ group }) => group)];
+export function groupsWithLeftovers({ movingTo, erasing, purging }: NamespaceDocument): readonly GroupId[] {
+  return [...(movingTo === undefined ? [] : [movingTo]), ...erasing, ...purging.map(({ group }) => group)];
 }
 
 /**
@@ -106,16 +106,16 @@ export function reopenedNamespace(
   target: GroupId,
   directory: Directory,
 ): Versioned<NamespaceDocument> {
-  const { group, movingTo = group, erasing, scrubbing } = document;
+  const { group, movingTo = group, erasing, purging } = document;
   const moved = {
     ...withoutGroup(document, target),
     group: target,
     generation: cancelledAt(document),
     movingTo: undefined,
     erasing: [...new Set([...erasing, group, movingTo])].filter((left) => left !== target),
-    scrubbing: scrubbing.filter((due) => due.group !== target),
+    purging: purging.filter((due) => due.group !== target),
   };
-  return withScrubbing(moved, directory);
+  return withPurge(moved, directory);
 }
 
 function partOfPattern(name: string, { prefix }: StoredPattern): StateError {

@@ -1,5 +1,5 @@
 import { matchesName } from '#contracts';
-import { begunScrubbings } from '../../cluster/earlier-groups';
+import { begunPurges } from '../../cluster/earlier-groups';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { nodeOf } from '../../cluster/shards';
@@ -46,7 +46,7 @@ async function shortagesOf(
   { directory, routing, gather }: NodeContext,
   ns: string,
 ): Promise<readonly Shortage[]> {
-  const scrubbed = begunScrubbings(directory)
+  const scrubbed = begunPurges(directory)
     .filter((named) => matchesName(named.ns, ns))
     .map(({ group }) => group);
   const groups = [routing.groupOf(ns), ...scrubbed];

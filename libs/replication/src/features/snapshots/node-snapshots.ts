@@ -74,7 +74,7 @@ export interface NodeSnapshotsOptions {
   readonly isPlannedHere: (group: GroupId) => boolean;
   /** Whether the group belongs in this shard, but is being repaired, or an earlier `SHARDS` first takes it to another one. */
   readonly willReturn: (group: GroupId) => boolean;
-  readonly scrubbings: () => readonly string[];
+  readonly purges: () => readonly string[];
   readonly isAwaited: () => Promise<boolean>;
   readonly newSnapshotId: (prefix: SnapshotPrefix) => string;
   readonly observer: SnapshotObserver;
@@ -289,7 +289,7 @@ export class NodeSnapshots {
       records: () => this.named.records(),
       logOutgrown: () => (this.hold.wouldRelease && !this.isWriting ? this.hold.outgrown : 0),
       wouldFreeDisk: () => this.wouldFreeDisk(),
-      scrubbings: options.scrubbings,
+      purges: options.purges,
       isAwaited: options.isAwaited,
       isResponsible: options.isResponsible,
       lacksRoom: () => this.room.isLacking,

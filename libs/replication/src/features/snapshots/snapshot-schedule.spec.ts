@@ -23,7 +23,7 @@ class Scheduled {
   outgrown = 0;
   isAwaited = false;
   haveRecovered = false;
-  scrubbings = ['first'];
+  purges = ['first'];
   taken = 0;
   failure: Error | undefined;
 
@@ -41,7 +41,7 @@ class Scheduled {
       lacksRoom: () => false,
       isExposed: () => false,
       haveRecovered: () => Promise.resolve(this.haveRecovered),
-      scrubbings: () => this.scrubbings,
+      purges: () => this.purges,
       isAwaited: () => Promise.resolve(this.isAwaited),
       isResponsible: () => this.isResponsible,
       take: () => this.take(),
@@ -182,7 +182,7 @@ test('a snapshot that has completed an erasure does not delay the next one', asy
   const scheduled = new Scheduled(0);
   scheduled.isAwaited = true;
   for (const key of ['first', 'second', 'third']) {
-    scheduled.scrubbings = [key];
+    scheduled.purges = [key];
     await scheduled.pass(10 * STEP_MS);
   }
   expect(scheduled.taken).toBe(3);

@@ -26,7 +26,7 @@ export interface SnapshotScheduleOptions {
   /** Whether the groups that an incomplete snapshot lacks work again. */
   readonly haveRecovered: (gaps: Gaps) => Promise<boolean>;
   /** Identifies the erasures of moved namespaces that are under way. */
-  readonly scrubbings: () => readonly string[];
+  readonly purges: () => readonly string[];
   /** Whether a node can't erase a namespace that has moved away until a newer snapshot has completed. */
   readonly isAwaited: () => Promise<boolean>;
   /** Whether this node is responsible: one node takes the snapshots for the whole cluster. */
@@ -66,7 +66,7 @@ export class SnapshotSchedule {
   private nextErasureMs = 0;
   /** Doubles while a snapshot didn't help, so that a node that can't take its part doesn't cause one after another. */
   private erasurePauseMs = RELEASE_MS;
-  /** The scrubbings for which the last base was taken, until one of them completes. */
+  /** The purges for which the last base was taken, until one of them completes. */
   private served: readonly string[] = [];
   private nextRecoveryMs = 0;
   /** Doubles while the snapshots after a recovery are incomplete again. */
@@ -105,13 +105,13 @@ export class SnapshotSchedule {
     const isForLog = this.isDueToLog();
     const isForErasure = !isForLog && (await this.isDueToErasure());
     if (!isForLog && !isForErasure && !this.isDueByTime()) return this.makeUp();
-    const scrubbings = this.options.scrubbings();
+    const purges = this.options.purges();
     await take(isForErasure ? 'base' : 'auto');
     if (isForLog) this.notBeforeMs = clock.monotonicMs() + this.pauseForLogMs();
     if (!isForErasure) return;
     this.nextErasureMs = clock.monotonicMs() + this.erasurePauseMs;
     this.erasurePauseMs *= 2;
-    this.served = scrubbings;
+    this.served = purges;
   }
 
   private pauseForLogMs(): number {
@@ -165,7 +165,7 @@ export class SnapshotSchedule {
   private async isDueToErasure(): Promise<boolean> {
     const { clock, isResponsible, isAwaited } = this.options;
     if (!isResponsible()) return false;
-    const open = new Set(this.options.scrubbings());
+    const open = new Set(this.options.purges());
     const hasHelped = this.served.some((key) => !open.has(key));
     if (hasHelped) {
       this.served = [];

@@ -1,5 +1,5 @@
 import { type GroupId, type MemberId, META_GROUP, NO_MEMBER } from '#contracts';
-import { begunScrubbings } from '../../cluster/earlier-groups';
+import { begunPurges } from '../../cluster/earlier-groups';
 import { isGivenUp } from '../../cluster/groups-in-use';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
@@ -109,7 +109,7 @@ function newSnapshots(context: NodeContext, settings: SnapshotSettings): NodeSna
       [...directory.nodes.values()].filter(({ state }) => state !== 'removed').map(({ member }) => member),
     isResponsible: () => isResponsible(context),
     haveRecovered: (gaps) => haveRecovered(context, gaps),
-    scrubbings: () => begunScrubbings(directory).map(({ key }) => key),
+    purges: () => begunPurges(directory).map(({ key }) => key),
     // A node without free space can't take its part.
     isAwaited: async () =>
       (await gather()).some((node) => node.awaitsSnapshot === true && node.space === 'ok'),

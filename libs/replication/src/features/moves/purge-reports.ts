@@ -1,34 +1,34 @@
 import { type GivenUp, type GroupId, logIndex } from '#contracts';
-import type { NamespaceDocument, Scrubbing } from '../../cluster/documents';
-import { isScrubbedIn, joinGivenUp, scrubbingKey } from '../../cluster/earlier-groups';
+import type { NamespaceDocument, Purge } from '../../cluster/documents';
+import { isPurgedIn, joinGivenUp, purgeKey } from '../../cluster/earlier-groups';
 import { expectedMembers } from '../../cluster/expected-members';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodeStatus } from '../../protocol/node-status';
 
-/** The scrubbing of a retired group covers all its entries. A node reports it only after it has deleted its replica. */
+/** The purge of a retired group covers all its entries. A node reports it only after it has deleted its replica. */
 export const WHOLE_LOG = logIndex(2 ** 48);
 
 /** Reads from the status of all nodes whether the bytes of a namespace or a pattern are gone. */
-export class ScrubbingReports {
+export class PurgeReports {
   private gathering: Promise<readonly NodeStatus[]> | undefined;
 
   constructor(private readonly context: Pick<NodeContext, 'directory' | 'gather'>) {}
 
-  /** Returns the document's lost restore points, once all nodes that take part in a scrubbing have reported it. */
+  /** Returns the document's lost restore points, once all nodes that take part in a purge have reported it. */
   async resultOf(
     document: Pick<NamespaceDocument, 'ns' | 'settings' | 'givenUp'>,
-    scrubbing: Scrubbing,
+    purging: Purge,
   ): Promise<{ readonly givenUp: readonly GivenUp[] | undefined } | undefined> {
-    const { group, index, keepsBackups } = scrubbing;
+    const { group, index, keepsBackups } = purging;
     const statuses = await this.sharedStatuses();
-    const key = scrubbingKey(document.ns, scrubbing);
-    const hasScrubbed = ({ scrubbed, replicas }: NodeStatus): boolean =>
+    const key = purgeKey(document.ns, purging);
+    const hasPurged = ({ scrubbed, replicas }: NodeStatus): boolean =>
       scrubbed === undefined
         ? replicas.every(
             (one) => one.group !== group || (keepsBackups ? (one.clearedTo ?? 0) : one.scrubbedTo) >= index,
           )
         : key in scrubbed;
-    if (!this.haveAll(statuses, hasScrubbed, (region) => isScrubbedIn(region, document, scrubbing)))
+    if (!this.haveAll(statuses, hasPurged, (region) => isPurgedIn(region, document, purging)))
       return undefined;
     const givenUp = joinGivenUp([
       ...(document.givenUp ?? []),
@@ -43,7 +43,7 @@ export class ScrubbingReports {
     return this.haveAll(statuses, ({ replicas }) => replicas.every((one) => one.group !== group));
   }
 
-  /** Thousands of erased namespaces can wait for their scrubbing. An older status only delays its end. */
+  /** Thousands of erased namespaces can wait for their purge. An older status only delays its end. */
   private sharedStatuses(): Promise<readonly NodeStatus[]> {
     this.gathering ??= this.context.gather().finally(() => (this.gathering = undefined));
     return this.gathering;

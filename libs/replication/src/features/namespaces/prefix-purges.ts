@@ -1,7 +1,7 @@
 import { type GroupId, logIndex, META_GROUP } from '#contracts';
 import { hasForgottenNames, namesWithDrafts } from '#state-machine';
 import type { Directory } from '../../cluster/directory';
-import type { NamespaceDocument, PatternDocument, PrefixScrubbing } from '../../cluster/documents';
+import type { NamespaceDocument, PatternDocument, PrefixPurge } from '../../cluster/documents';
 import { groupsOutside, intersection, regionsWithBytes } from '../../cluster/earlier-groups';
 import { isWithin } from '../../cluster/effective-settings';
 import { cannotErase, wasRetired } from '../../cluster/groups-in-use';
@@ -10,7 +10,7 @@ import { overlaps, type StoredPattern } from '../../cluster/patterns';
 import { patternOf } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
 import type { Pass } from '../../jobs/pass';
-import { ScrubbingReports, WHOLE_LOG } from '../moves/scrubbing-reports';
+import { PurgeReports, WHOLE_LOG } from '../moves/purge-reports';
 import { storedNames } from './home-changes';
 
 const TIMEOUT_MS = 10_000;
@@ -19,25 +19,25 @@ const TIMEOUT_MS = 10_000;
  * Erases all names with a prefix from the files outside the pin of its pattern, in one pass for each group. That includes
  * namespaces that were emptied before the pin, whose names are unknown.
  *
- * 1. Once all namespaces have a target inside the pin, {@link withScrubbings} lists the groups that may have had any.
+ * 1. Once all namespaces have a target inside the pin, {@link withPurges} lists the groups that may have had any.
  * 2. The leader of each group waits until the last one has left. It then chooses an entry, unless the group never had one.
  * 3. The `DataEraser` of each node outside the pin rewrites its files, snapshots and backups.
  * 4. The leader records the regions that may still have bytes.
  *
- * Invariant: no name with the prefix enters a group in `scrubbing` or `confined`; see {@link withoutAllowedGroups}.
+ * Invariant: no name with the prefix enters a group in `purging` or `confined`; see {@link withoutAllowedGroups}.
  */
-export class PrefixScrubbings {
-  private readonly reports: ScrubbingReports;
+export class PrefixPurges {
+  private readonly reports: PurgeReports;
 
   constructor(private readonly context: Pick<NodeContext, 'directory' | 'writer' | 'clock' | 'gather'>) {
-    this.reports = new ScrubbingReports(context);
+    this.reports = new PurgeReports(context);
   }
 
   /** Takes the steps that are due in a group that this node leads. The meta group stands in for those that have ended. */
   async advance(pass: Pass, replica: Replica): Promise<void> {
     const { directory } = this.context;
-    for (const pattern of directory.patterns.scrubbing()) {
-      for (const due of pattern.scrubbing ?? []) {
+    for (const pattern of directory.patterns.purging()) {
+      for (const due of pattern.purging ?? []) {
         pass.throwIfCancelled();
         if (due.group === replica.group) await this.stepInGroup(pattern, due, replica).catch(pass.tolerate);
         else if (replica.group === META_GROUP && cannotErase(due.group, directory))
@@ -46,7 +46,7 @@ export class PrefixScrubbings {
     }
   }
 
-  private async stepInGroup(pattern: StoredPattern, due: PrefixScrubbing, replica: Replica): Promise<void> {
+  private async stepInGroup(pattern: StoredPattern, due: PrefixPurge, replica: Replica): Promise<void> {
     const { prefix } = pattern;
     const { group } = due;
     if (this.isBeingLeft(prefix, group)) return;
@@ -65,7 +65,7 @@ export class PrefixScrubbings {
     await this.end(pattern, group, []);
   }
 
-  private async stepWithoutGroup(pattern: StoredPattern, due: PrefixScrubbing): Promise<void> {
+  private async stepWithoutGroup(pattern: StoredPattern, due: PrefixPurge): Promise<void> {
     const { group, index } = due;
     if (wasRetired(this.context.directory.groups.get(group)))
       return index > 0 ? this.finish(pattern, due) : this.replace(pattern, { group, index: WHOLE_LOG });
@@ -93,7 +93,7 @@ export class PrefixScrubbings {
     return directory.groups.get(group)?.hasRemoved === true;
   }
 
-  private async finish(pattern: StoredPattern, done: PrefixScrubbing): Promise<void> {
+  private async finish(pattern: StoredPattern, done: PrefixPurge): Promise<void> {
     const { prefix, settings } = pattern;
     const result = await this.reports.resultOf({ ...pattern, ns: patternOf(prefix) }, done);
     if (result === undefined) return;
@@ -101,35 +101,35 @@ export class PrefixScrubbings {
     await this.end({ ...pattern, ...result }, done.group, intersection(settings.regions ?? [], before));
   }
 
-  private replace(pattern: StoredPattern, next: PrefixScrubbing): Promise<void> {
-    const scrubbing = pattern.scrubbing?.map((due) => (due.group === next.group ? next : due));
-    return this.context.writer.writePattern({ ...pattern, scrubbing });
+  private replace(pattern: StoredPattern, next: PrefixPurge): Promise<void> {
+    const purging = pattern.purging?.map((due) => (due.group === next.group ? next : due));
+    return this.context.writer.writePattern({ ...pattern, purging });
   }
 
   private end(pattern: StoredPattern, group: GroupId, remaining: readonly string[]): Promise<void> {
     return this.context.writer.writePattern({
       ...pattern,
-      scrubbing: pattern.scrubbing?.filter((due) => due.group !== group),
+      purging: pattern.purging?.filter((due) => due.group !== group),
       confined: { ...pattern.confined, [group]: remaining },
     });
   }
 }
 
 /** Adds the groups that may have bytes outside the pattern's own pin. */
-export function withScrubbings(pattern: StoredPattern, directory: Directory): StoredPattern {
-  const { prefix, settings, scrubbing = [] } = pattern;
+export function withPurges(pattern: StoredPattern, directory: Directory): StoredPattern {
+  const { prefix, settings, purging = [] } = pattern;
   if (settings.regions === undefined) return pattern;
   const related = [...directory.patterns.values()].filter((other) => overlaps(other.prefix, prefix));
   const used = new Set(related.flatMap(({ formerHomes = [] }) => formerHomes));
   for (const { group, hasRemoved } of directory.groups.values()) if (hasRemoved) used.add(group);
   for (const { group, erasing, visited } of directory.documentsUnder(prefix))
     for (const holder of [group, ...erasing, ...visited]) used.add(holder);
-  for (const { group } of scrubbing) used.delete(group);
+  for (const { group } of purging) used.delete(group);
   const due = groupsOutside(settings.regions, { ns: prefix, visited: [...used] }, directory);
-  return { ...pattern, scrubbing: [...scrubbing, ...due.map((group) => ({ group, index: logIndex(0) }))] };
+  return { ...pattern, purging: [...purging, ...due.map((group) => ({ group, index: logIndex(0) }))] };
 }
 
-/** For new settings: drops the scrubbings, open or completed, of the groups that may serve the prefix again. */
+/** For new settings: drops the purges, open or completed, of the groups that may serve the prefix again. */
 export function withoutAllowedGroups<Pattern extends PatternDocument>(
   pattern: Pattern,
   { groups }: Directory,
@@ -141,7 +141,7 @@ export function withoutAllowedGroups<Pattern extends PatternDocument>(
   );
   return {
     ...pattern,
-    scrubbing: pattern.scrubbing?.filter(({ group }) => isExcluded(group)),
+    purging: pattern.purging?.filter(({ group }) => isExcluded(group)),
     confined: Object.fromEntries(confined),
   };
 }
