@@ -5,7 +5,7 @@ import { encodeCommand } from '#codec';
 import { EntryKind, type GroupId, type LogEntry, type LogIndex, type Term } from '#contracts';
 import { catalogOf, endOfLog, keysBefore, listGroup, type StoredGroup } from './catalog';
 import { BackupCorruption } from './errors';
-import { nameDigest, pieceKey, removalKeys, revisionAfter, segmentKey, unfinishedKey } from './keys';
+import { nameDigest, pieceKey, purgeKeys, revisionAfter, segmentKey, unfinishedKey } from './keys';
 import { openTarget } from './location';
 import { prune } from './prune';
 import { encodeSegment } from './segment';
@@ -166,10 +166,10 @@ test('only objects before a complete snapshot are old', () => {
   expect(keysBefore(group, 10 as LogIndex)).toEqual([...snapshot(4, 2, 2), segments[0]]);
 });
 
-/** Goal: a restore reads either all objects of a removal or none. */
-test('rewritten objects count from the moment at which their removal is stored', () => {
-  const removal = { revision: revisionAfter([]), before: 9 as LogIndex, nsDigest: nameDigest('eu') };
-  const [original, rewritten] = ['', removal.revision].map((revision) =>
+/** Goal: a restore reads either all objects of a purge or none. */
+test('rewritten objects count from the moment at which their purge is stored', () => {
+  const purge = { revision: revisionAfter([]), before: 9 as LogIndex, nsDigest: nameDigest('eu') };
+  const [original, rewritten] = ['', purge.revision].map((revision) =>
     segmentKey(CLUSTER, GROUP, 2 as LogIndex, 5 as LogIndex, revision),
   ) as [string, string];
   const found = (...keys: string[]) => {
@@ -177,7 +177,7 @@ test('rewritten objects count from the moment at which their removal is stored',
     return { read: segments.map(({ key }) => key), leftovers };
   };
   expect(found(original, rewritten)).toEqual({ read: [original], leftovers: [rewritten] });
-  for (const marker of removalKeys(CLUSTER, GROUP, removal))
+  for (const marker of purgeKeys(CLUSTER, GROUP, purge))
     expect(found(original, rewritten, marker)).toEqual({ read: [rewritten], leftovers: [original] });
   // Both markers are lost.
   expect(found(rewritten)).toEqual({ read: [rewritten], leftovers: [] });

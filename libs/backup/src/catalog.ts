@@ -2,12 +2,12 @@ import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
 import {
   groupPrefix,
   parseKey,
-  removalsPrefix,
+  purgesPrefix,
   rootOf,
   type Claim,
   type HistoryName,
   type ParsedKey,
-  type Removal,
+  type Purge,
   type Revision,
   type SnapshotName,
 } from './keys';
@@ -37,8 +37,8 @@ export interface StoredGroup {
   readonly snapshots: readonly StoredSnapshot[];
   /** Sorted by their last entry. They may overlap, because two nodes may upload the same group for a while. */
   readonly segments: readonly StoredSegment[];
-  readonly removals: readonly Removal[];
-  /** Keys that no restore reads: replaced objects, those of an incomplete removal, and unfinished files. */
+  readonly purges: readonly Purge[];
+  /** Keys that no restore reads: replaced objects, those of an incomplete purge, and unfinished files. */
   readonly leftovers: readonly string[];
 }
 
@@ -84,17 +84,17 @@ export function catalogOf(keys: readonly string[]): readonly StoredHistory[] {
 
 /** Lists the objects of one group. */
 export async function listGroup(target: BackupTarget, root: string, group: GroupId): Promise<StoredGroup> {
-  // In this order, the objects of every listed removal are listed, too.
-  const removals = await target.list(removalsPrefix(root, group));
-  const [history] = catalogOf([...removals, ...(await target.list(groupPrefix(root, group)))]);
+  // In this order, the objects of every listed purge are listed, too.
+  const purges = await target.list(purgesPrefix(root, group));
+  const [history] = catalogOf([...purges, ...(await target.list(groupPrefix(root, group)))]);
   return history?.groups.get(group) ?? groupOf(group, []);
 }
 
-/** Of each object, only the newest revision of a completed removal counts. */
+/** Of each object, only the newest revision of a completed purge counts. */
 function groupOf(group: GroupId, listed: readonly Listed[]): StoredGroup {
   const objects = listed.filter((parsed) => parsed.kind === 'segment' || parsed.kind === 'piece');
-  const removals = removalsOf(listed, objects);
-  const completed = new Set(['', ...removals.map(({ revision }) => revision)]);
+  const purges = purgesOf(listed, objects);
+  const completed = new Set(['', ...purges.map(({ revision }) => revision)]);
   const newest = new Map<string, Revision>();
   for (const object of objects) {
     if (completed.has(object.revision) && object.revision >= (newest.get(nameOf(object)) ?? ''))
@@ -114,27 +114,27 @@ function groupOf(group: GroupId, listed: readonly Listed[]): StoredGroup {
       snapshots.push({ snapshotId, createdMs, index, pieces, isComplete: pieces.length === count });
     }
   }
-  return { group, snapshots, segments, removals, leftovers };
+  return { group, snapshots, segments, purges, leftovers };
 }
 
 /**
- * Returns the completed removals. The replaced objects are only deleted after the markers are stored. So a revision without
+ * Returns the completed purges. The replaced objects are only deleted after the markers are stored. So a revision without
  * markers is complete, too, if all objects that it replaces are gone.
  */
-function removalsOf(listed: readonly Listed[], objects: readonly ListedObject[]): readonly Removal[] {
-  const markers = listed.filter((parsed) => parsed.kind === 'removal');
-  const removals = new Map<Revision, Removal>(markers.map((marker) => [marker.revision, marker]));
-  const unmarked = objects.filter(({ revision }) => revision !== '' && !removals.has(revision));
-  if (unmarked.length === 0) return [...removals.values()];
+function purgesOf(listed: readonly Listed[], objects: readonly ListedObject[]): readonly Purge[] {
+  const markers = listed.filter((parsed) => parsed.kind === 'purge');
+  const purges = new Map<Revision, Purge>(markers.map((marker) => [marker.revision, marker]));
+  const unmarked = objects.filter(({ revision }) => revision !== '' && !purges.has(revision));
+  if (unmarked.length === 0) return [...purges.values()];
   const versions = groupedBy(objects, nameOf);
   const replacesAnother = (object: ListedObject): boolean =>
     versions.get(nameOf(object))?.some(({ revision }) => revision < object.revision) === true;
   for (const [revision, rewritten] of groupedBy(unmarked, (object) => object.revision)) {
     if (rewritten.some(replacesAnother)) continue;
     const before = rewritten.reduce((highest, object) => Math.max(highest, lastEntryIn(object)), 0);
-    removals.set(revision, { revision, before: before as LogIndex, nsDigest: '' });
+    purges.set(revision, { revision, before: before as LogIndex, nsDigest: '' });
   }
-  return [...removals.values()];
+  return [...purges.values()];
 }
 
 /** The same for all revisions of an object. */
@@ -167,8 +167,8 @@ export const lastIndexOf = ({ snapshots, segments }: StoredGroup): LogIndex =>
   Math.max(segments.at(-1)?.last ?? 0, snapshots.at(-1)?.index ?? 0) as LogIndex;
 
 /** Entries up to this one, and states before it, may contain a namespace that must stay out of the target. */
-export const removedBefore = ({ removals }: StoredGroup): LogIndex =>
-  Math.max(0, ...removals.map(({ before }) => before)) as LogIndex;
+export const removedBefore = ({ purges }: StoredGroup): LogIndex =>
+  Math.max(0, ...purges.map(({ before }) => before)) as LogIndex;
 
 /**
  * Returns the states that a restore of the group can start from, oldest first. A group only needs its whole log; the

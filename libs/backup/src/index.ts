@@ -45,7 +45,7 @@ export {
   nameDigest,
   newProcessId,
   parseKey,
-  removalKeys,
+  purgeKeys,
   revisionAfter,
   rootOf,
   segmentKey,

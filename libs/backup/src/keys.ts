@@ -16,15 +16,15 @@ export interface SnapshotName {
   readonly index: LogIndex;
 }
 
-/** Names the objects that one removal of a namespace writes. Later revisions sort higher; uploads have the empty one. */
+/** Names the objects that one purge of a namespace writes. Later revisions sort higher; uploads have the empty one. */
 export type Revision = string;
 
-/** A completed removal of a namespace from the backup of a group. */
-export interface Removal {
+/** A completed purge of a namespace from the backup of a group. Its keys have the older word, `removals`. */
+export interface Purge {
   readonly revision: Revision;
   /** The last entry that it covers. */
   readonly before: LogIndex;
-  /** See {@link nameDigest}. Empty if the markers of the removal are lost. */
+  /** See {@link nameDigest}. Empty if the markers of the purge are lost. */
   readonly nsDigest: string;
 }
 
@@ -55,8 +55,8 @@ export const compareHistories = (left: string, right: string): number =>
   parseInt(left, 10) - parseInt(right, 10) || left.localeCompare(right);
 
 /** The random part separates the objects of two nodes that work at the same time. */
-export function revisionAfter(removals: readonly Removal[]): Revision {
-  const numbers = removals.map(({ revision }) => Number(revision.slice(0, REVISION_DIGITS)));
+export function revisionAfter(purges: readonly Purge[]): Revision {
+  const numbers = purges.map(({ revision }) => Number(revision.slice(0, REVISION_DIGITS)));
   return padded(Math.max(0, ...numbers) + 1, REVISION_DIGITS) + randomHex(4);
 }
 
@@ -107,14 +107,14 @@ export const claimsPrefix = (root: string, node: string): string => `${root}/wri
 export const claimKey = (root: string, { node, member, processId }: Claim): string =>
   `${claimsPrefix(root, node)}${member}-${processId}`;
 
-/** Removals are among the checkpoints, because releases without revisions read all of those, and refuse this one. */
-export const removalsPrefix = (root: string, group: GroupId): string =>
+/** Purges are among the checkpoints, because releases without revisions read all of those, and refuse this one. */
+export const purgesPrefix = (root: string, group: GroupId): string =>
   `${checkpointsPrefix(root)}~group-${group}-`;
 
 /** The second marker stays if the folder of the checkpoints is lost. */
-export function removalKeys(root: string, group: GroupId, removal: Removal): readonly string[] {
-  const name = `${removal.revision}-${padded(removal.before)}-${removal.nsDigest}`;
-  return [removalsPrefix(root, group) + name, `${groupPrefix(root, group)}removals/${name}`];
+export function purgeKeys(root: string, group: GroupId, purge: Purge): readonly string[] {
+  const name = `${purge.revision}-${padded(purge.before)}-${purge.nsDigest}`;
+  return [purgesPrefix(root, group) + name, `${groupPrefix(root, group)}removals/${name}`];
 }
 
 /** The marker of a later history is among the checkpoints of the first one, so that releases without histories refuse it. */
@@ -131,7 +131,7 @@ export const unfinishedKey = (key: string): string => `${key}.${randomUUID()}.tm
 
 type OfGroup = { readonly group: GroupId; readonly revision: Revision } & (
   | { readonly kind: 'unfinished' }
-  | ({ readonly kind: 'removal' } & Removal)
+  | ({ readonly kind: 'purge' } & Purge)
   | { readonly kind: 'segment'; readonly first: LogIndex; readonly last: LogIndex }
   | ({ readonly kind: 'piece'; readonly at: number; readonly count: number } & SnapshotName)
 );
@@ -146,15 +146,15 @@ export type ParsedKey = HistoryName & OfHistory;
 
 const HISTORY = String.raw`history-(\d{1,9}-[0-9a-f]{8})`;
 const NODE = String.raw`([A-Za-z0-9][\w.~-]*)`;
-const REMOVAL_NAME = String.raw`([0-9a-f]{16})-(\d{16})-([0-9a-f]{32})`;
+const PURGE_NAME = String.raw`([0-9a-f]{16})-(\d{16})-([0-9a-f]{32})`;
 const PART_FOLDER = String.raw`(\d{16})-(\d{1,16})-([A-Za-z0-9][A-Za-z0-9-]*)(?:\.r([0-9a-f]{16}))?`;
 
 const IN_HISTORY = new RegExp(`^([0-9a-f]+)(?:/${HISTORY})?(?:/(.+))?$`);
 const CHECKPOINT = new RegExp(`^checkpoints/${NODE}$`);
 const HISTORY_MARKER = new RegExp(`^checkpoints/~${HISTORY}$`);
 const CLAIM = new RegExp(String.raw`^writers/${NODE}/(\d{1,16})-([0-9a-f]{16})$`);
-const REMOVAL = new RegExp(
-  String.raw`^(?:checkpoints/~group-(\d{1,10})-|group-(\d{1,10})/removals/)${REMOVAL_NAME}$`,
+const PURGE = new RegExp(
+  String.raw`^(?:checkpoints/~group-(\d{1,10})-|group-(\d{1,10})/removals/)${PURGE_NAME}$`,
 );
 const SEGMENT = /^group-(\d{1,10})\/log\/(\d{16})-(\d{16})(?:\.r([0-9a-f]{16}))?$/;
 const PIECE = new RegExp(String.raw`^group-(\d{1,10})/snapshots/${PART_FOLDER}/(\d{16})-(\d{1,16})$`);
@@ -200,11 +200,11 @@ function parseObjectName(name: string): OfGroup | undefined {
     const [, group, last, first, revision = ''] = segment;
     return { kind: 'segment', group: groupOf(group), first: indexOf(first), last: indexOf(last), revision };
   }
-  const removal = REMOVAL.exec(name);
-  if (removal !== null) {
-    const [, amongCheckpoints, inGroup, revision = '', before, nsDigest = ''] = removal;
+  const purge = PURGE.exec(name);
+  if (purge !== null) {
+    const [, amongCheckpoints, inGroup, revision = '', before, nsDigest = ''] = purge;
     const group = groupOf(amongCheckpoints ?? inGroup);
-    return { kind: 'removal', group, revision, before: indexOf(before), nsDigest };
+    return { kind: 'purge', group, revision, before: indexOf(before), nsDigest };
   }
   const piece = name === PLACEHOLDER ? null : PIECE.exec(name);
   if (piece === null) return undefined;

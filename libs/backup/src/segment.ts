@@ -26,7 +26,7 @@ export const isCommand = ({ kind, data }: LogEntry): boolean => kind === EntryKi
 /** Returns the time of an entry's command; 0 for other entries. */
 export const entryTime = (entry: LogEntry): number => (isCommand(entry) ? commandTime(entry.data) : 0);
 
-/** The time of a command distinguishes it from the entry of another history, and a removal keeps it. */
+/** The time of a command distinguishes it from the entry of another history, and a purge keeps it. */
 const linkTo = (entry: LogEntry | undefined): number => (entry ? entryTime(entry) % 2 ** 32 : NO_LINK);
 
 /** Encodes consecutive entries of one group's log, with a link to the entry before them if that is known. */

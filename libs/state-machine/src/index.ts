@@ -22,7 +22,7 @@ export {
 export { type PendingErasure, pendingErasures } from './erasure/pending-erasures';
 export * from './erasure/snapshot-erasure';
 export { NamespacesInSnapshot } from './erasure/namespaces-in-snapshot';
-export { hasClosingStep, nextRemoval } from './erasure/due-erasures';
+export { hasClosingStep, nextRowErasure } from './erasure/due-erasures';
 export { nextRoundMs, receiptDueMs, roundCostMs } from './erasure/round-pace';
 export { BEING_REMOVED, isRefusedByRemoval } from './erasure/apply-removal';
 export { hasMatchingWrite } from './erasure/logged-writes';

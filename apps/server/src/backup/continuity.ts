@@ -34,7 +34,7 @@ export async function continuityOf(stored: StoredGroup, options: ContinuityOptio
   if (held === undefined) return 'unknown';
   // The objects were listed before this read, and contain only committed entries.
   if (lastIndex > held.applied && lastIndex > (await snapshots.committed(group))) return 'diverges';
-  // A removal has rewritten the stored entries up to its index.
+  // A purge has rewritten the stored entries up to its index.
   const floor = Math.max(held.firstIndex - 1, removedBefore(stored));
   const ownEntry = async (index: LogIndex): Promise<LogEntry | undefined> =>
     (await snapshots.entries(group, (index - 1) as LogIndex, index, 1))[0];

@@ -18,7 +18,7 @@ import { BaseSchedule, type BaseScheduleOptions } from './base-schedule';
 import { BaseUpload, usableParts, type BaseUploadOptions, type LocalPart } from './base-upload';
 import { continuityOf } from './continuity';
 import { addedObjects, hasLostObjects, lowestIndex, prunedThrough } from './listing-changes';
-import { NamespaceRemoval, isRemoved, type NamespaceRemovalOptions } from './namespace-removal';
+import { NamespacePurge, isRemoved, type NamespacePurgeOptions } from './namespace-purge';
 import { NeededObjects } from './needed-objects';
 import { Queue } from './queue';
 
@@ -34,7 +34,7 @@ export interface GroupBackupOptions extends BaseUploadOptions, BaseScheduleOptio
   readonly isSuspect: boolean;
   /** Reports objects that were deleted by others, or that were corrupt and had to be deleted. */
   readonly onLost: (corruptKeys: readonly string[]) => void;
-  readonly removal: Pick<NamespaceRemovalOptions, 'folder' | 'memory' | 'skippedEntries' | 'onCorrupt'>;
+  readonly purge: Pick<NamespacePurgeOptions, 'folder' | 'memory' | 'skippedEntries' | 'onCorrupt'>;
 }
 
 /**
@@ -67,7 +67,7 @@ export class GroupBackup {
   private leftovers: ReadonlySet<string> = new Set();
 
   constructor(private readonly options: GroupBackupOptions) {
-    this.stored = { group: options.group, snapshots: [], segments: [], removals: [], leftovers: [] };
+    this.stored = { group: options.group, snapshots: [], segments: [], purges: [], leftovers: [] };
     this.schedule = new BaseSchedule(options);
     this.needed = new NeededObjects(options);
     this.base = new BaseUpload({ ...options, target: this.needed.forUploads });
@@ -88,7 +88,7 @@ export class GroupBackup {
     return this.log.run(() => this.confirmNow());
   }
 
-  /** Lists all objects again, for a node that doesn't upload the group and so may have missed a removal. */
+  /** Lists all objects again, for a node that doesn't upload the group and so may have missed a purge. */
   async refresh(): Promise<void> {
     await this.log.run(() => this.list());
   }
@@ -174,12 +174,12 @@ export class GroupBackup {
 
   /** Resolves once no object contains the namespace as it was before an entry. */
   removeNamespace(ns: string, before: LogIndex): Promise<void> {
-    const { target, removal } = this.options;
+    const { target, purge } = this.options;
     return this.slow.run(async () => {
       const stored = await this.log.run(() => this.list());
       await this.deleting(async () => {
         if (!isRemoved(stored, ns, before))
-          await new NamespaceRemoval({ ...this.options, ...removal, stored, ns, before }).run();
+          await new NamespacePurge({ ...this.options, ...purge, stored, ns, before }).run();
         for (const key of (await this.log.run(() => this.list())).leftovers) await target.remove(key);
       });
     });

@@ -3,7 +3,7 @@ import { lastIndexOf, listGroup, rootOf } from '#backup';
 import { META_GROUP, type GroupId, type LogIndex } from '#contracts';
 import type { BackupPort, Pass, ScheduledJob } from '#replication';
 import type { HistoryGate } from './history-gate';
-import { isRemoved } from './namespace-removal';
+import { isRemoved } from './namespace-purge';
 import { dutyToSave, groupsIn, shareOf } from './shares';
 import type { BackupContext } from './uploader';
 
@@ -41,14 +41,14 @@ export class NodeRequests implements BackupPort {
   constructor(private readonly options: BackupContext & { readonly gate: HistoryGate }) {
     const { engine, signal } = options;
     const holds = ({ result }: Request<unknown>): boolean => !signal.aborted && result === undefined;
-    this.saving = engine.jobs.add({
+    this.saving = engine.jobs.add<Save>({
       name: 'backup_before_trim',
       keyOf: ({ group }) => `group ${group}`,
       holds,
       isOnRequest: true,
       work: (pass, save) => this.save(pass, save),
     });
-    this.pinning = engine.jobs.add({
+    this.pinning = engine.jobs.add<Pin>({
       name: 'backup_pin',
       keyOf: ({ group, ns }) => `${ns} in group ${group}`,
       holds,

@@ -12,12 +12,12 @@ import {
   type StoredHistory,
 } from '#backup';
 import { META_GROUP, matchesName, type LogIndex } from '#contracts';
-import { NamespaceRemoval, isRemoved, type NamespaceRemovalOptions } from './namespace-removal';
+import { NamespacePurge, isRemoved, type NamespacePurgeOptions } from './namespace-purge';
 import { Queue } from './queue';
 import { namespacesIn } from './stored-names';
 
 export interface OtherHistoriesOptions extends Pick<
-  NamespaceRemovalOptions,
+  NamespacePurgeOptions,
   'target' | 'folder' | 'memory' | 'skippedEntries' | 'signal' | 'onCorrupt'
 > {
   readonly history: HistoryName;
@@ -68,11 +68,11 @@ export class OtherHistories {
     for (const ns of pinned) {
       const isPresent = ns.endsWith('*') ? [...names].some((name) => matchesName(ns, name)) : names.has(ns);
       if (!isPresent || isRemoved(stored, ns, before)) continue;
-      await new NamespaceRemoval({ ...this.options, root, stored, ns, before }).run();
+      await new NamespacePurge({ ...this.options, root, stored, ns, before }).run();
       stored = await listGroup(target, root, stored.group);
     }
-    // Without a removal, a leftover may be the upload in progress of a copy that still runs.
-    if (stored.removals.length > 0) for (const leftover of stored.leftovers) await target.remove(leftover);
+    // Without a purge, a leftover may be the upload in progress of a copy that still runs.
+    if (stored.purges.length > 0) for (const leftover of stored.leftovers) await target.remove(leftover);
   }
 
   private async list(): Promise<readonly StoredHistory[]> {

@@ -39,7 +39,7 @@ export interface UploaderOptions extends BackupContext {
   /** The groups that another copy of the data folder may have uploaded. */
   readonly suspects: readonly GroupId[];
   readonly shard: number;
-  /** Folder for the states that the removal of a namespace needs. */
+  /** Folder for the states that the purge of a namespace needs. */
   readonly workFolder: string;
   readonly isResharding: () => boolean;
 }
@@ -78,7 +78,7 @@ export class Uploader {
       target: this.target,
       history,
       signal,
-      ...this.removalOptions('others'),
+      ...this.purgeOptions('others'),
     });
   }
 
@@ -177,7 +177,7 @@ export class Uploader {
 
   backupOf(group: GroupId): GroupBackup {
     const { engine, config, logger, signal, suspects } = this.options;
-    const removal = this.removalOptions(String(group));
+    const purge = this.purgeOptions(String(group));
     const backup =
       this.groups.get(group) ??
       new GroupBackup({
@@ -189,7 +189,7 @@ export class Uploader {
         rowsOf: (snapshotId, part) =>
           partAsFile({
             disk: nodeDisk,
-            checkpoints: new RocksCheckpoints({ memory: removal.memory }),
+            checkpoints: new RocksCheckpoints({ memory: purge.memory }),
             digest,
             dir: path.join(config.dataDir, 'snapshots'),
             snapshotId,
@@ -209,7 +209,7 @@ export class Uploader {
             'objects of the backup are missing or corrupt; uploading them again, or a new base. `agentstate backup list` shows the restorable ranges',
           );
         },
-        removal,
+        purge,
       });
     this.groups.set(group, backup);
     return backup;
@@ -222,7 +222,7 @@ export class Uploader {
     }
   }
 
-  private removalOptions(folder: string): GroupBackupOptions['removal'] {
+  private purgeOptions(folder: string): GroupBackupOptions['purge'] {
     const { config, logger, workFolder } = this.options;
     const cacheBytes = memoryBudget(config.memoryLimitBytes).blockCacheBytes;
     return {
@@ -260,7 +260,7 @@ export class Uploader {
     }
   }
 
-  /** A name that only another history has leaves no trace in this one, so its pin starts no removal. */
+  /** A name that only another history has leaves no trace in this one, so its pin starts no purge. */
   private async removePinned(): Promise<void> {
     const { engine, config } = this.options;
     const pinned = (await engine.namespaces.list())

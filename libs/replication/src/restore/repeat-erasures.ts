@@ -11,7 +11,7 @@ import {
 import {
   ApplyBatch,
   type Digest,
-  nextRemoval,
+  nextRowErasure,
   owesAnyRepair,
   readApplied,
   readNamespace,
@@ -95,7 +95,7 @@ function erase(
   // Its own time decides whether an earlier use of its idempotency key has expired.
   const { outcome } = apply(store, command, digest, tsMs);
   let lastEffect: string | undefined;
-  for (let next = nextRemoval(store, number); next !== undefined; next = nextRemoval(store, number)) {
+  for (let next = nextRowErasure(store, number); next !== undefined; next = nextRowErasure(store, number)) {
     const step: Command = owesAnyRepair(store, number)
       ? { kind: 'expire', limit: STEP.limit, servedOnly: true }
       : { kind: 'erasureStep', ns, id: next.erasure.id, ...STEP, report: { givenUp: [] } };

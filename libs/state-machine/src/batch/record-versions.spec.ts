@@ -1,7 +1,7 @@
 /** Goal: the large result of a patch is stored once, and a retry still gets it. Method: counts its copies in all rows. */
 import { type Command, commitSeq, LIMITS, type Operation, RUN_IDS } from '#contracts';
 import { applyNext, MemoryStateStore, sha256 } from '#testkit';
-import { exportRows, nextRemoval, readApplied, readNamespace, Rules, SnapshotErasure, Table } from '..';
+import { exportRows, nextRowErasure, readApplied, readNamespace, Rules, SnapshotErasure, Table } from '..';
 import { tableRange } from '../store/keys';
 
 const ns = 'agent://demo';
@@ -64,7 +64,7 @@ function move(): void {
 
 function erase(prefix: string): void {
   run({ kind: 'erasure', ns, filter: { prefix }, digestsKeys: true });
-  const next = () => nextRemoval(store, readNamespace(store, ns)!.number);
+  const next = () => nextRowErasure(store, readNamespace(store, ns)!.number);
   for (let due = next(); due; due = next())
     run({ kind: 'erasureStep', ns, id: due.erasure.id, limit: 2, limitBytes: 1e6 });
 }

@@ -32,7 +32,7 @@ import {
   statusOf,
 } from '../rows/erasure-rows';
 import { owesAnyRepair } from '../rows/repair-rows';
-import { RemovalStep } from './removal-step';
+import { RowErasureStep } from './row-erasure-step';
 import { paceAfterOpening } from './round-pace';
 import { sharesMarks } from './shared-marks';
 
@@ -134,7 +134,7 @@ export function applyErasureStep(state: BatchState, command: ErasureStepCommand,
   }
   // A repair reads the versions that this step may erase, and may write further ones. Expire commands complete it.
   if (state.budget.isOn && owesAnyRepair(rows, ns.number)) return done(state);
-  const changes = new RemovalStep(state, ns, erasure, { ...command, tsMs }).run();
+  const changes = new RowErasureStep(state, ns, erasure, { ...command, tsMs }).run();
   if (erasure.phase === 'files') joinNextRound(state, ns, erasure);
   if (state.budget.isOn && !isRemoving(erasure) && !erasure.isUncounted) {
     erasure.isUncounted = true;

@@ -4,7 +4,7 @@
  */
 import { type ErasureFilter, RUN_IDS, type Tags } from '#contracts';
 import { claimRuns, type HeldRun, MeteredGroup, reportRuns, sha256, startRun } from '#testkit';
-import { nextRemoval, readNamespace, Rules, SnapshotErasure } from '..';
+import { nextRowErasure, readNamespace, Rules, SnapshotErasure } from '..';
 
 const ns = 'a';
 const MONTH_MS = 30 * 86_400_000;
@@ -70,7 +70,7 @@ function forgetRuns(): void {
 function erase(filter: ErasureFilter, beforeStep = (): unknown => undefined): void {
   group.succeed({ kind: 'erasure', ns, filter, digestsKeys: true, coversStreams: true });
   const id = group.commitSeq;
-  while (nextRemoval(group.store, readNamespace(group.store, ns)!.number)) {
+  while (nextRowErasure(group.store, readNamespace(group.store, ns)!.number)) {
     beforeStep();
     group.succeed({ kind: 'erasureStep', ns, id, limit: 7, limitBytes: 1e6 });
     group.expireDue();

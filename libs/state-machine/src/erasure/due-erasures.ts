@@ -20,7 +20,7 @@ const WATCHERS_MS = 1_000;
  * once. Then erasures run one after another: they share their marks, and a later one must not complete while an earlier
  * one still removes the same data.
  */
-export function nextRemoval(
+export function nextRowErasure(
   reader: StateReader,
   number: number,
 ): { readonly erasure: Erasure; readonly dueMs: number } | undefined {

@@ -20,7 +20,7 @@ import { evaluateRead, exportRows, firstWatchable, readApplied, readChanges, rea
 import { childKey } from '../runs/lineage';
 import { readErasureRound, readErasures } from '../rows/erasure-rows';
 import { Rules } from '../rows/rules-row';
-import { hasClosingStep, nextRemoval } from './due-erasures';
+import { hasClosingStep, nextRowErasure } from './due-erasures';
 
 const ns = 'agent://demo';
 const IDS = ['a', 'ab', 'b'];
@@ -66,7 +66,7 @@ function takeSteps(limits = { limit: 2, limitBytes: 1e6 }, between = (): unknown
   const { number } = readNamespace(store, ns)!;
   // Steps without a report don't wait for snapshots.
   const next = () =>
-    nextRemoval(store, number)?.erasure ??
+    nextRowErasure(store, number)?.erasure ??
     readErasures(store, number).find((erasure) =>
       hasClosingStep(store, { ns, number, erasure: { ...erasure, snapshots: [] } }),
     );
@@ -281,7 +281,7 @@ it('spares the children of a new run whose id a queued erasure has marked', () =
   const child = { ...parent, id: `${RUN_IDS.run}c`, tags: { parent: 'r' }, bodyJson: JSON.stringify(body) };
   const removeRows = (filter: ErasureFilter): void => {
     run({ kind: 'erasure', ns, filter, digestsKeys: true, coversStreams: true });
-    const next = () => nextRemoval(store, readNamespace(store, ns)!.number);
+    const next = () => nextRowErasure(store, readNamespace(store, ns)!.number);
     for (let due = next(); due; due = next())
       run({ kind: 'erasureStep', ns, id: due.erasure.id, limit: 9, limitBytes: 1e6 });
   };

@@ -9,7 +9,7 @@ import { applyNext, MemoryStateStore, sha256 } from '#testkit';
 import {
   evaluateRead,
   exportRows,
-  nextRemoval,
+  nextRowErasure,
   readApplied,
   readChanges,
   readErasures,
@@ -70,7 +70,7 @@ function erase(
   const { number } = readNamespace(store, ns)!;
   run(store, { kind: 'erasure', ns, filter, digestsKeys: true });
   const { id } = readErasures(store, number)[0]!;
-  while (nextRemoval(store, number)) {
+  while (nextRowErasure(store, number)) {
     run(store, { kind: 'erasureStep', ns, id, limit: 2, limitBytes: 1e6, report: { givenUp: [] } });
     afterStep();
   }

@@ -3,7 +3,7 @@ import type { CommitSeq, ErasureFilter } from '#contracts';
 import { BatchState, type OpenNamespace } from '../batch/batch-state';
 import { encodeCounters, readApplied } from '../rows/counters';
 import { type Erasure, erasureKey, isRemoving, readErasures } from '../rows/erasure-rows';
-import { RemovalStep } from './removal-step';
+import { RowErasureStep } from './row-erasure-step';
 import { type Selector, selectorOf } from './selector';
 import { sweepDraft } from '../forks/drafts';
 import { draftNumbers, readDraft } from '../rows/fork-rows';
@@ -123,7 +123,7 @@ export class SnapshotErasure {
           tsMs: state.counters.lastTsMs,
           ...STEP,
         } as const;
-        new RemovalStep(state, ns, erasure, step, selectors).run();
+        new RowErasureStep(state, ns, erasure, step, selectors).run();
       });
       yield;
     }

@@ -3,7 +3,7 @@ import { decodeUtf8 } from '#codec';
 import { type Command, type CommitSeq, type ForkStep, type PutOperation, STREAM_START } from '#contracts';
 import { applyNext, MemoryStateStore } from '#testkit';
 import { readApplied } from '../rows/counters';
-import { hasClosingStep, nextRemoval } from '../erasure/due-erasures';
+import { hasClosingStep, nextRowErasure } from '../erasure/due-erasures';
 import { readErasures } from '../rows/erasure-rows';
 import { evaluateRead } from '../evaluate-read';
 import { nextExpiryMs } from '../retention/next-expiry';
@@ -96,7 +96,7 @@ it('lets an erasure of the target wait until the draft is removed', () => {
   expect(step(finish)).toMatchObject({ code: 'namespace_not_empty' });
   const erase = (): unknown => {
     const erasure = () => ({ ...readErasures(target, 2)[0]!, snapshots: [] });
-    while (nextRemoval(target, 2) ?? hasClosingStep(target, { ns: 'fork', number: 2, erasure: erasure() }))
+    while (nextRowErasure(target, 2) ?? hasClosingStep(target, { ns: 'fork', number: 2, erasure: erasure() }))
       apply(target, { kind: 'erasureStep', ns: 'fork', id: 1, limit: 256, limitBytes: 1e6 });
     return readErasures(target, 2)[0]?.phase;
   };

@@ -1,7 +1,7 @@
 /** Goal: a fork that replaces a namespace keeps its erasures in effect, and their receipts. Method: real commands, metered. */
 import { type CommandOutcome, commitSeq, type ErasureStatus, type ForkStep } from '#contracts';
 import { listOf, MeteredGroup } from '#testkit';
-import { evaluateRead, nextRemoval, readNamespace, Rules, Table } from '../index';
+import { evaluateRead, nextRowErasure, readNamespace, Rules, Table } from '../index';
 import { encodeRow, erasureKey, readErasures } from '../rows/erasure-rows';
 import { SHARE_BYTES } from '../store/budget';
 
@@ -22,7 +22,7 @@ function erase(whileRemoving?: () => void): number {
   group.succeed({ kind: 'erasure', ns: NS, filter: { prefix: 'ada' } });
   const id = group.commitSeq;
   whileRemoving?.();
-  while (nextRemoval(group.store, numberOf()))
+  while (nextRowErasure(group.store, numberOf()))
     group.succeed({ kind: 'erasureStep', ns: NS, id, limit: 9, limitBytes: 1e6 });
   return id;
 }

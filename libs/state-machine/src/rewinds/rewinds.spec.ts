@@ -12,7 +12,7 @@ import {
   stepRewind,
   strandedRuns,
 } from '#testkit';
-import { evaluateRead, exportRows, isReadLocked, nextRemoval, readRewind, Rules, Table } from '../index';
+import { evaluateRead, exportRows, isReadLocked, nextRowErasure, readRewind, Rules, Table } from '../index';
 import { tableRange } from '../store/keys';
 
 const NS = 'shop';
@@ -246,7 +246,7 @@ it('waits for an erasure, and leaves its data erased', () => {
   group.succeed({ kind: 'erasure', ns: NS, filter: { prefix: 'bo' } });
   const step = { kind: 'erasureStep', ns: NS, id: group.commitSeq, limit: 9, limitBytes: 1e6 } as const;
   expect(group.apply(rewindCommand(NS, good)).outcome).toMatchObject({ code: 'not_ready' });
-  while (nextRemoval(group.store, 1)) group.succeed(step);
+  while (nextRowErasure(group.store, 1)) group.succeed(step);
   rewind(group, NS, good);
   expect(bodies()).toEqual({ ada: 'good' });
 });

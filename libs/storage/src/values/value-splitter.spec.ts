@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { groupId } from '#contracts';
 import { StateCorruption } from '#replication';
-import { nextRemoval, readNamespace, Rules, type StateReader } from '#state-machine';
+import { nextRowErasure, readNamespace, Rules, type StateReader } from '#state-machine';
 import {
   claimRuns,
   MeteredGroup,
@@ -86,7 +86,7 @@ function dropHistory(): void {
 
 function erase(prefix: string): void {
   group.succeed({ kind: 'erasure', ns: NS, filter: { prefix }, digestsKeys: true });
-  const next = () => nextRemoval(group.store, readNamespace(group.store, NS)!.number);
+  const next = () => nextRowErasure(group.store, readNamespace(group.store, NS)!.number);
   for (let due = next(); due; due = next())
     group.succeed({ kind: 'erasureStep', ns: NS, id: due.erasure.id, limit: 1_000, limitBytes: 1e8 });
 }

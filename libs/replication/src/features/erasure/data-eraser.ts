@@ -8,7 +8,7 @@ import {
 } from '#state-machine';
 import type { BackupPort } from '../snapshots/backup-port';
 import type { NodeSnapshots } from '../snapshots/node-snapshots';
-import type { Removal } from '../snapshots/part-rewrite';
+import type { Omission } from '../snapshots/part-rewrite';
 import type { Directory } from '../../cluster/directory';
 import type { Purge } from '../../cluster/documents';
 import type { NodeStatus, ReplicaStatus, RoundLoss } from '../../protocol/node-status';
@@ -187,13 +187,13 @@ export class DataEraser {
       known && known.replica === replica ? known : { replica, step: 'copies', givenUp: known?.givenUp ?? [] };
     for (const { key } of due) this.purges.set(key, progress);
     if (progress.step === 'copies') {
-      const removals = due.map(({ ns, index, keepsObjects }): Removal => ({
+      const omissions = due.map(({ ns, index, keepsObjects }): Omission => ({
         ns,
         of: keepsObjects ? 'filters' : 'namespace',
         mayBeIn: (part) => part.group === group && part.index < index,
       }));
       if (replica !== undefined && !(await this.rewriteState(pass, replica, to))) return;
-      if (!(await this.removeCopies(pass, group, removals, progress))) return;
+      if (!(await this.removeCopies(pass, group, omissions, progress))) return;
     }
     if (replica !== undefined && !(await this.cutLog(pass, replica, to, progress))) return;
     const leaving = due.filter(({ keepsBackups }) => keepsBackups !== true);
@@ -219,8 +219,8 @@ export class DataEraser {
     if (progress.step === 'copies') {
       if (!(await this.rewriteState(pass, replica, index))) return;
       const queue = queuePages(replica, clock, () => !pass.isCancelled && driver.get(group) === replica);
-      const removals = isEmpty ? [] : await removalsOf(queue, group, round);
-      if (!(await this.removeCopies(pass, group, removals, progress))) return;
+      const omissions = isEmpty ? [] : await omissionsOf(queue, group, round);
+      if (!(await this.removeCopies(pass, group, omissions, progress))) return;
     }
     const keepsLog = isEmpty && (snapshots.trimmableTo(group) ?? index) < index;
     if (!keepsLog && !(await this.cutLog(pass, replica, index, progress))) return;
@@ -240,15 +240,15 @@ export class DataEraser {
   private async removeCopies(
     pass: Pass,
     group: GroupId,
-    removals: readonly Removal[],
+    omissions: readonly Omission[],
     progress: Progress,
   ): Promise<boolean> {
     const { derived, snapshots } = this.options;
-    const namespaces = removals.map(({ ns }) => ns);
+    const namespaces = omissions.map(({ ns }) => ns);
     pass.progress = `the snapshots of group ${group}`;
     if (namespaces.length > 0 && derived !== undefined && !(await derived.purge(namespaces)))
       return waits(pass, `search indexes of group ${group} still have the data`);
-    progress.givenUp.push(...(await snapshots.rewriter.remove(removals, [group])));
+    progress.givenUp.push(...(await snapshots.rewriter.remove(omissions, [group])));
     progress.step = 'log';
     return true;
   }
@@ -292,12 +292,12 @@ function lastIndexOf(purges: readonly Purge[]): LogIndex {
 }
 
 /** The objects have left the snapshots before the round, but snapshots from the time of an erasure have its filter. */
-async function removalsOf(
+async function omissionsOf(
   queue: AsyncIterable<readonly PendingErasure[]>,
   group: GroupId,
   { number, index, since }: ErasureRound,
-): Promise<readonly Removal[]> {
-  const removals = new Map<string, Pick<Removal, 'ns' | 'of'> & { readonly fromSeq: number }>();
+): Promise<readonly Omission[]> {
+  const omissions = new Map<string, Pick<Omission, 'ns' | 'of'> & { readonly fromSeq: number }>();
   for await (const page of queue)
     for (const { ns, erasure, isEmpty } of page) {
       if (erasure.phase !== 'files' || erasure.round !== number) continue;
@@ -305,10 +305,10 @@ async function removalsOf(
       const isUnknown = erasure.snapshots === undefined && !isEmpty;
       const of = isUnknown ? 'namespace' : 'filters';
       const key = `${of} ${ns}`;
-      const fromSeq = Math.min(isUnknown ? since : erasure.id, removals.get(key)?.fromSeq ?? Infinity);
-      removals.set(key, { ns, of, fromSeq });
+      const fromSeq = Math.min(isUnknown ? since : erasure.id, omissions.get(key)?.fromSeq ?? Infinity);
+      omissions.set(key, { ns, of, fromSeq });
     }
-  return [...removals.values()].map(({ ns, of, fromSeq }) => ({
+  return [...omissions.values()].map(({ ns, of, fromSeq }) => ({
     ns,
     of,
     mayBeIn: (part) => part.group === group && part.index < index && part.commitSeq >= fromSeq,

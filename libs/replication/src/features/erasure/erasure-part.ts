@@ -63,7 +63,7 @@ export function erasurePart(
   });
   const snapshots = new SnapshotErasures({
     ...context,
-    remove: (removals) => stored.rewriter.remove(removals),
+    remove: (omissions) => stored.rewriter.remove(omissions),
   });
   const erasures = new Erasures({
     ...context,

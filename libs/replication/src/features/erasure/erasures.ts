@@ -27,10 +27,10 @@ import type { RewriteRequest, RewriteResponse } from './erasure-messages';
 import { type ChosenErasure, queuePages, RoundChoice } from './erasure-queue';
 import { ErasureSteps, inBatches } from './erasure-steps';
 import { FormerHomes, type FormerHomesOptions } from './former-homes';
-import { RowRemovals, type RowRemovalsOptions } from './row-removals';
+import { RowErasures, type RowErasuresOptions } from './row-erasures';
 import type { SnapshotErasures } from './snapshot-erasures';
 
-export interface ErasuresOptions extends RowRemovalsOptions, ClosingStepsOptions {
+export interface ErasuresOptions extends RowErasuresOptions, ClosingStepsOptions {
   readonly writer: ClosingStepsOptions['writer'] & FormerHomesOptions['writer'];
   readonly time: NodeTime;
   /** Rounds that a group may use at once. */
@@ -63,7 +63,7 @@ const PAUSE_PER_ERASURE_MS = 2;
  * All progress is in the group's state, so a new leader continues from there.
  */
 export class Erasures {
-  private readonly removals: RowRemovals;
+  private readonly rows: RowErasures;
   private readonly closing: ClosingSteps;
   private readonly formerHomes: FormerHomes;
   /** The queue is not read before this time, unless the situation of its rounds changes. */
@@ -73,7 +73,7 @@ export class Erasures {
   private readonly snapshots = new WeakMap<Replica, { readonly count: number; readonly nextMs: number }>();
 
   constructor(private readonly options: ErasuresOptions) {
-    this.removals = new RowRemovals(options);
+    this.rows = new RowErasures(options);
     this.closing = new ClosingSteps(options);
     this.formerHomes = new FormerHomes(options);
     options.jobs.add({
@@ -84,7 +84,7 @@ export class Erasures {
   }
 
   stage(replica: Replica): Stage {
-    return this.removals.stage(replica);
+    return this.rows.stage(replica);
   }
 
   private async advance(steps: ErasureSteps): Promise<void> {
@@ -129,7 +129,7 @@ export class Erasures {
       for (const pending of page) {
         if (isRemoving(pending.erasure)) {
           removingIn = pending.ns;
-          this.removals.add(replica, pending.ns);
+          this.rows.add(replica, pending.ns);
         }
         // It must not complete while an earlier erasure still removes the same data.
         if (pending.ns !== removingIn && (await this.formerHomes.include(replica, pending)))

@@ -17,7 +17,7 @@ import { keyOfGroup } from '../../jobs/subjects';
 import type { LogStore, Network } from '../../ports';
 import { decodeBody, encodeBody } from '../../protocol/json-bodies';
 import { PeerKind } from '../../protocol/peer-kinds';
-import type { ErasureSource, Removal } from '../snapshots/part-rewrite';
+import type { ErasureSource, Omission } from '../snapshots/part-rewrite';
 import type { FilterRequest, FilterResponse, RewriteRequest, RewriteResponse } from './erasure-messages';
 
 export interface SnapshotErasuresOptions {
@@ -28,7 +28,7 @@ export interface SnapshotErasuresOptions {
   readonly regionPolicy: RegionPolicy;
   /** Whether all replicas of this node are open. */
   readonly isOpened: () => boolean;
-  readonly remove: (removals: readonly Removal[]) => Promise<readonly GivenUp[]>;
+  readonly remove: (omissions: readonly Omission[]) => Promise<readonly GivenUp[]>;
   readonly jobs: Jobs;
 }
 
@@ -132,9 +132,9 @@ export class SnapshotErasures {
   private async run(pass: Pass, rewrite: Rewrite): Promise<void> {
     const { remove, regionPolicy, member } = this.options;
     const { group, index, namespaces } = rewrite.request;
-    const scopeOf = (ns: string, ids: readonly number[], isRemoval?: boolean): Removal['of'] =>
+    const scopeOf = (ns: string, ids: readonly number[], isRemoval?: boolean): Omission['of'] =>
       isRemoval ? 'data' : this.sourceOf(rewrite, { group, ns }, ids);
-    const removals = namespaces.map(({ ns, ids, groups, isRemoval }): Removal => ({
+    const omissions = namespaces.map(({ ns, ids, groups, isRemoval }): Omission => ({
       ns,
       // The filter must not leave the regions of a pin, and no row of the namespace belongs outside of them.
       of: regionPolicy.allows(group, member) ? scopeOf(ns, ids, isRemoval) : 'namespace',
@@ -147,7 +147,7 @@ export class SnapshotErasures {
     for (const { ns, ids, logs = [] } of regionPolicy.allows(group, member) ? namespaces : [])
       for (const one of logs)
         if (await this.isInLog(pass, one, ns, this.sourceOf(rewrite, { group, ns }, ids))) inLog.push(ns);
-    rewrite.result = { givenUp: await remove(removals), inLog };
+    rewrite.result = { givenUp: await remove(omissions), inLog };
   }
 
   /** Each node reads its own log, because nodes keep different parts of it. */

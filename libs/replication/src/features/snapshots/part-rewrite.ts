@@ -21,7 +21,7 @@ export interface ErasureSource {
 }
 
 /** Data of one namespace that must leave the named snapshots of this node. */
-export interface Removal {
+export interface Omission {
   /** With `of: 'namespace'`, it can be a pattern. */
   readonly ns: string;
   /**
@@ -58,7 +58,7 @@ export const hasDeletedRows = ({ checkpoint }: SnapshotPart): boolean => checkpo
  */
 export class PartRewrite {
   private rows = new NamespacesInSnapshot([]);
-  private found: readonly Removal[] = [];
+  private found: readonly Omission[] = [];
   /** The namespaces that lose all their rows. */
   private dropped: ReadonlySet<string | undefined> = new Set();
   /** Those of them whose removal must continue after a restore. */
@@ -84,12 +84,12 @@ export class PartRewrite {
   }
 
   /** Resolves with whether the files of the part may contain the data. */
-  async find(removals: readonly Removal[]): Promise<boolean> {
+  async find(omissions: readonly Omission[]): Promise<boolean> {
     const { part } = this;
     if (part.isOutvoted || part.isCorrupt) throw new UnreadablePart();
-    const rows = (this.rows = new NamespacesInSnapshot(removals.map(({ ns }) => ns)));
+    const rows = (this.rows = new NamespacesInSnapshot(omissions.map(({ ns }) => ns)));
     await (part.checkpoint ? this.searchCheckpoint() : this.searchFile());
-    this.found = removals.filter(
+    this.found = omissions.filter(
       ({ ns, of }) => rows.hasRows(ns) && (of !== 'filters' || rows.hasFilter(ns) || !rows.isServed(ns)),
     );
     const dropped = this.found.filter(
@@ -173,7 +173,7 @@ export class PartRewrite {
     return edited.hasChanged || this.dropped.size > 0;
   }
 
-  private async erase(edited: EditedRows, { ns, of: source }: Removal): Promise<void> {
+  private async erase(edited: EditedRows, { ns, of: source }: Omission): Promise<void> {
     const { digest, pause } = this.options;
     const erasure = new SnapshotErasure(edited, ns, digest);
     let selections: readonly ErasureSelection[] = [];

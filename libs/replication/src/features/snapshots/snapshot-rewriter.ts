@@ -11,7 +11,7 @@ import {
   hasDeletedRows,
   PartRewrite,
   type PartRewriteOptions,
-  type Removal,
+  type Omission,
   SCRATCH,
   UnreadablePart,
 } from './part-rewrite';
@@ -45,7 +45,7 @@ const VERIFY_STEP_BYTES = 1_048_576;
 
 /**
  * Rewrites the parts of named snapshots without data that must leave this node, one at a time. A snapshot keeps its id and
- * all other data. Repeating a removal changes nothing, so after a crash the caller starts again.
+ * all other data. Repeating a call changes nothing, so after a crash the caller starts again.
  */
 export class SnapshotRewriter {
   private last: Promise<unknown> = Promise.resolve();
@@ -54,12 +54,12 @@ export class SnapshotRewriter {
   private unmet: Need | undefined;
   /** Set while a wipe lacks the room for a copy. */
   private isWipeWaiting = false;
-  /** The losses that the next completed removal reports. */
+  /** The losses that the next completed call reports. */
   private readonly givenUp: GivenUp[] = [];
   /** Counts the events after which value files may have bytes that no folder uses. The start of the process is one. */
   private drops = 1;
   private wipedDrops = 0;
-  /** The groups whose states the current removal has verified. */
+  /** The groups whose states the current call has verified. */
   private readonly verified = new Set<GroupId>();
 
   constructor(private readonly options: SnapshotRewriterOptions) {}
@@ -82,8 +82,8 @@ export class SnapshotRewriter {
    * Resolves once no file of a snapshot has the data, nor any deleted row of `groups`. Large values that a state shares are
    * only gone if that state was rewritten before. Corrupt parts can't be rewritten, and are deleted. Rejects with `noRoom`.
    */
-  remove(removals: readonly Removal[], groups: readonly GroupId[] = []): Promise<readonly GivenUp[]> {
-    const next = this.last.then(() => this.removeFromAll(removals, groups));
+  remove(omissions: readonly Omission[], groups: readonly GroupId[] = []): Promise<readonly GivenUp[]> {
+    const next = this.last.then(() => this.removeFromAll(omissions, groups));
     this.last = next.catch(() => undefined);
     return next;
   }
@@ -107,7 +107,7 @@ export class SnapshotRewriter {
   }
 
   private async removeFromAll(
-    removals: readonly Removal[],
+    omissions: readonly Omission[],
     groups: readonly GroupId[],
   ): Promise<readonly GivenUp[]> {
     const { archive, scratch, clusterId, settled } = this.options;
@@ -121,7 +121,7 @@ export class SnapshotRewriter {
     for (const record of archive.records()) {
       const isOwn = record.clusterId === clusterId;
       for (const part of dataParts(record)) {
-        const due = removals.filter(({ mayBeIn }) => !isOwn || mayBeIn(part));
+        const due = omissions.filter(({ mayBeIn }) => !isOwn || mayBeIn(part));
         const needsNewFiles = isOwn && groups.includes(part.group) && hasDeletedRows(part);
         if (due.length > 0 || needsNewFiles) await this.removeFrom(record, part, due);
       }
@@ -134,7 +134,7 @@ export class SnapshotRewriter {
     return this.givenUp.splice(0);
   }
 
-  /** A caller that waits for room repeats its removal often, and must not read the snapshots each time. */
+  /** A caller that waits for room repeats its call often, and must not read the snapshots each time. */
   private async expectRoom(): Promise<void> {
     const { unmet } = this;
     if (unmet && this.options.archive.current(unmet.snapshotId, unmet.part))
@@ -164,13 +164,13 @@ export class SnapshotRewriter {
   private async removeFrom(
     record: SnapshotRecord,
     part: SnapshotPart,
-    removals: readonly Removal[],
+    omissions: readonly Omission[],
   ): Promise<void> {
     const { archive, observer } = this.options;
     const { snapshotId } = record;
     const { group } = part;
     try {
-      await this.rewrite(snapshotId, part, removals);
+      await this.rewrite(snapshotId, part, omissions);
     } catch (error) {
       // Any step can fail if the snapshot was deleted in the meantime.
       if (!archive.records().some((other) => other.snapshotId === snapshotId)) return;
@@ -183,10 +183,14 @@ export class SnapshotRewriter {
     }
   }
 
-  private async rewrite(snapshotId: string, part: SnapshotPart, removals: readonly Removal[]): Promise<void> {
+  private async rewrite(
+    snapshotId: string,
+    part: SnapshotPart,
+    omissions: readonly Omission[],
+  ): Promise<void> {
     const { isUploading, observer } = this.options;
     const rewrite = new PartRewrite(snapshotId, part, { ...this.options, pause: () => this.pause() });
-    if (!(await rewrite.find(removals))) return;
+    if (!(await rewrite.find(omissions))) return;
     if (part.revision === undefined && rewrite.namespaces.length > 0)
       await this.expectIntactState(part.group);
     while (isUploading(snapshotId, part.group)) await this.pause(UPLOAD_CHECK_MS);

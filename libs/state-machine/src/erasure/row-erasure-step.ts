@@ -69,7 +69,7 @@ const QUOTED = /"(?:[^"\\]|\\.){1,1024}"/g;
  *
  * Marks record the erased ids and deletions until the idempotency records that refer to them are found.
  */
-export class RemovalStep {
+export class RowErasureStep {
   private spentBytes = 0;
   /** A version matches if any of these selects it. */
   private readonly selectors: readonly Selector[];

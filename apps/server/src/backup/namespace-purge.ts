@@ -8,7 +8,7 @@ import {
   listGroup,
   nameDigest,
   putVerified,
-  removalKeys,
+  purgeKeys,
   revisionAfter,
   segmentKey,
   uploadPart,
@@ -21,7 +21,7 @@ import type { LogEntry, LogIndex } from '#contracts';
 import { SnapshotCorruption } from '#snapshots';
 import { Replay, isCommandOf, type ReplayOptions } from './replay';
 
-export interface NamespaceRemovalOptions extends ReplayOptions {
+export interface NamespacePurgeOptions extends ReplayOptions {
   readonly root: string;
   /** The entry that removed the last row of the namespace from the group, or a later one. */
   readonly before: LogIndex;
@@ -33,16 +33,16 @@ const NO_DATA = new Uint8Array(0);
 /** Older releases can't read a backup with revisions. They reject this content as a checkpoint. */
 const MARKER = Buffer.from('{"format":2}\n');
 
-/** Whether a removal has taken effect, or has no object to rewrite. Leftovers may still have to be deleted. */
+/** Whether a purge has taken effect, or has no object to rewrite. Leftovers may still have to be deleted. */
 export const isRemoved = (stored: StoredGroup, ns: string, before: LogIndex): boolean =>
   keysUpTo(stored, before).length === 0 ||
-  stored.removals.some((one) => one.nsDigest === nameDigest(ns) && one.before >= before);
+  stored.purges.some((one) => one.nsDigest === nameDigest(ns) && one.before >= before);
 
 /**
  * Replaces the objects of a group's backup that contain a namespace, and keeps every moment of the others. The new
  * objects get a new revision, which one last object puts into effect; a restore never sees a mixture of both.
  */
-export class NamespaceRemoval {
+export class NamespacePurge {
   private readonly revision: Revision;
   private readonly bases: Base[];
   private readonly written: string[] = [];
@@ -51,8 +51,8 @@ export class NamespaceRemoval {
   private readonly replacements = new Map<LogIndex, Uint8Array>();
   private last = 0;
 
-  constructor(private readonly options: NamespaceRemovalOptions) {
-    this.revision = revisionAfter(options.stored.removals);
+  constructor(private readonly options: NamespacePurgeOptions) {
+    this.revision = revisionAfter(options.stored.purges);
     this.bases = basesOf(options.stored).filter(({ index }) => index < options.before);
   }
 
@@ -129,12 +129,12 @@ export class NamespaceRemoval {
     const now = await listGroup(target, root, stored.group);
     const [known, present] = [new Set(keysUpTo(stored, before)), new Set(now.leftovers)];
     const isUndisturbed =
-      now.removals.length === stored.removals.length &&
+      now.purges.length === stored.purges.length &&
       this.written.every((key) => present.has(key)) &&
       keysUpTo(now, before).every((key) => known.has(key));
     if (!isUndisturbed) throw new Error(`another node changed the backup of group ${stored.group}`);
-    const removal = { revision: this.revision, before, nsDigest: nameDigest(ns) };
-    for (const key of removalKeys(root, stored.group, removal)) await putVerified(target, key, MARKER);
+    const purge = { revision: this.revision, before, nsDigest: nameDigest(ns) };
+    for (const key of purgeKeys(root, stored.group, purge)) await putVerified(target, key, MARKER);
   }
 
   /** The next attempt finds a gap in place of a corrupt object, as a restore would. */

@@ -32,7 +32,7 @@ import { RowsOfNamespace, StatePieces, readApplied, rowsOfPiece } from '#state-m
 import { DEFAULT_STATE_MEMORY } from '#storage';
 import { MemoryStateStore, seededRandom, sha256 as digest } from '#testkit';
 import { nodeDisk } from '#wal';
-import { NamespaceRemoval, isRemoved } from './namespace-removal';
+import { NamespacePurge, isRemoved } from './namespace-purge';
 
 const CLUSTER = 'c0ffee';
 const GROUP = 1 as GroupId;
@@ -62,16 +62,16 @@ function textOf(rows: Rows, without: readonly string[] = []): string {
 }
 
 /**
- * Goal: after the removal of a namespace, every entry of the backup restores the state that it did before, without that
+ * Goal: after the purge of a namespace, every entry of the backup restores the state that it did before, without that
  * namespace. Method: a random log in which all namespaces compete for positions, expiry and compaction.
  */
-describe('the removal of a namespace from a backup', () => {
+describe('the purge of a namespace from a backup', () => {
   let folder: string;
   let target: BackupTarget;
   /** The rows after each entry. */
   let states: Map<number, Rows>;
   beforeEach(async () => {
-    folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-removal-'));
+    folder = await mkdtemp(path.join(os.tmpdir(), 'agentstate-purge-'));
     await mkdir(path.join(folder, 'target'));
     target = openTarget({ folder: path.join(folder, 'target') });
     states = new Map();
@@ -148,7 +148,7 @@ describe('the removal of a namespace from a backup', () => {
     through = target,
     onCorrupt: (keys: readonly string[]) => void = () => undefined,
   ) {
-    await new NamespaceRemoval({
+    await new NamespacePurge({
       ...{
         target: through,
         root: CLUSTER,

@@ -1,4 +1,4 @@
-import { nextRemoval, readNamespace } from '#state-machine';
+import { nextRowErasure, readNamespace } from '#state-machine';
 import type { Driver } from '../../group/driver';
 import type { Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
@@ -7,7 +7,7 @@ import type { ScheduledJob } from '../../jobs/scheduled-job';
 import { ledReplicas } from '../../jobs/subjects';
 import { ErasureSteps, type ErasureStepsOptions } from './erasure-steps';
 
-export interface RowRemovalsOptions extends ErasureStepsOptions {
+export interface RowErasuresOptions extends ErasureStepsOptions {
   readonly driver: Driver;
   readonly jobs: Jobs;
 }
@@ -16,11 +16,11 @@ export interface RowRemovalsOptions extends ErasureStepsOptions {
 const NAMESPACES_AT_ONCE = 4_096;
 
 /** Removes the rows of new erasures, with namespaces taking turns. It never reads or waits for the queued erasures. */
-export class RowRemovals {
+export class RowErasures {
   private readonly namespaces = new WeakMap<Replica, Set<string>>();
   private readonly job: ScheduledJob<Replica>;
 
-  constructor(options: RowRemovalsOptions) {
+  constructor(options: RowErasuresOptions) {
     this.job = options.jobs.add({
       name: 'erasure_rows',
       ...ledReplicas(options.driver),
@@ -56,7 +56,7 @@ export class RowRemovals {
       for (const ns of [...namespaces]) {
         pass.throwIfCancelled();
         const namespace = readNamespace(replica.store, ns);
-        const next = namespace && nextRemoval(replica.store, namespace.number);
+        const next = namespace && nextRowErasure(replica.store, namespace.number);
         if (next === undefined) namespaces.delete(ns);
         if (next === undefined || next.dueMs > replica.time.nowMs()) continue;
         if (await steps.take(ns, next.erasure.id)) hasWork = true;
