@@ -29,22 +29,34 @@ export function filesToEmpty(files: readonly FileUse[], pressure: Pressure): rea
     deadBytes -= file.deadBytes;
   }
   const small = files.filter((file) => bytesOf(file) < fullFileBytes(totalBytes) * SMALL_FILES.share);
-  if (small.length >= SMALL_FILES.count && pressure === 'none') for (const file of small) chosen.add(file);
+  // The smallest first, so that little room still suffices for two.
+  if (small.length >= SMALL_FILES.count && pressure === 'none')
+    for (const file of small.sort((left, right) => left.liveBytes - right.liveBytes)) chosen.add(file);
   return [...chosen];
 }
 
-/** Returns the first files whose live values fit. Those of shared files must also fit into `lastingBytes`. */
+/**
+ * Returns the first files whose live values fit. Those of shared files must also fit into `lastingBytes`.
+ *
+ * Invariant: emptying the result frees dead bytes or reduces the number of files, so a collection always ends.
+ */
 export function thatFit(
   files: readonly FileUse[],
   room: Record<'temporaryBytes' | 'lastingBytes', number>,
 ): readonly FileUse[] {
   let takenBytes = 0;
-  return files.filter(({ liveBytes, isShared }) => {
+  const fitting = files.filter(({ liveBytes, isShared }) => {
     const roomBytes = isShared ? Math.min(room.temporaryBytes, room.lastingBytes) : room.temporaryBytes;
     if (liveBytes > 0 && takenBytes + liveBytes > roomBytes) return false;
     takenBytes += liveBytes;
     return true;
   });
+  return fitting.length > 1 || fitting.some(freesRoom) ? fitting : [];
+}
+
+/** Whether it is worth emptying this file alone. Otherwise a new file would only take its place. */
+export function freesRoom({ liveBytes, deadBytes }: FileUse): boolean {
+  return deadBytes > 0 || liveBytes === 0;
 }
 
 function bytesOf({ liveBytes, deadBytes }: FileUse): number {

@@ -4,7 +4,7 @@ import type { DiskSpace } from '../deletion-compaction';
 import type { Row } from '../derived-scan';
 import type { RocksStateStore } from '../rocks-state-store';
 import { inTurn, type StateJobs, WHOLE_STATE_PACE } from '../state-jobs';
-import { filesToEmpty, type FileUse, type Pressure, thatFit } from './collection-plan';
+import { filesToEmpty, type FileUse, freesRoom, type Pressure, thatFit } from './collection-plan';
 import { DeadBytesCount } from './dead-bytes-count';
 import { LARGE_VALUE_BYTES, MARKER_KEY, storedBytesOf } from './reference';
 import { BATCH_BYTES, type ValueMover } from './value-mover';
@@ -165,7 +165,10 @@ export class ValueCollector {
     const fitting = thatFit(files, { lastingBytes, temporaryBytes: Math.min(lastingBytes, roundBytes) });
     if (fitting.length > 0 || this.emptied.size > 0) return fitting;
     // The margin of the disk has the room for one file that is removed right afterwards.
-    const [first] = thatFit(files, { lastingBytes, temporaryBytes: freeBytes + (disk?.reserve.bytes ?? 0) });
+    const [first] = thatFit(files.filter(freesRoom), {
+      lastingBytes,
+      temporaryBytes: freeBytes + (disk?.reserve.bytes ?? 0),
+    });
     if (first === undefined) return [];
     if (first.liveBytes > freeBytes) await disk?.reserve.release();
     return [first];
