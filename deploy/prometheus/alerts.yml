@@ -135,6 +135,25 @@ groups:
           summary: A copy waits for disk space
           description: '{{ $labels.instance }} needs {{ $value | humanize1024 }}B more free disk space. Waiting work: {{ $labels.work }}.'
           runbook: docs/operations/troubleshooting.md#a-copy-waits-for-disk-space
+      - alert: AgentStateJobFailing
+        # During a long attempt, a failing job counts as running.
+        expr: 'max by (cluster, instance, name) (max_over_time(background_jobs{state="failing"}[10m])) > 0'
+        for: 20m
+        labels:
+          severity: warning
+        annotations:
+          summary: Background work keeps failing
+          description: 'The job {{ $labels.name }} keeps failing on {{ $labels.instance }}. agentstate cluster jobs shows its error.'
+          runbook: docs/operations/troubleshooting.md#background-work-waits-or-fails
+      - alert: AgentStateJobWaiting
+        expr: 'max by (cluster, instance, name) (max_over_time(background_jobs{state="waiting"}[2m])) > 0'
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: Background work has been waiting for an hour
+          description: 'The job {{ $labels.name }} is waiting on {{ $labels.instance }}. agentstate cluster jobs shows the reason.'
+          runbook: docs/operations/troubleshooting.md#background-work-waits-or-fails
       - alert: AgentStateQuotaNearlyFull
         expr: 'max by (cluster, ns) (namespace_quota_used / namespace_quota_limit) > 0.9'
         for: 15m

@@ -61,6 +61,14 @@ tests:
       - { series: 'wal_fsync_seconds_bucket{cluster="bad",le="+Inf"}', values: '0+60x90' }
       - { series: 'wal_fsync_seconds_bucket{cluster="good",le="0.05"}', values: '0+60x90' }
       - { series: 'wal_fsync_seconds_bucket{cluster="good",le="+Inf"}', values: '0+60x90' }
+      - { series: 'background_jobs{cluster="bad",name="backup",state="failing"}', values: '_x60 1x29' }
+      - { series: 'background_jobs{cluster="bad",name="namespace_move",state="waiting"}', values: '1x90' }
+      - { series: 'background_jobs{cluster="good",name="backup",state="failing"}', values: '_x75 1x5 stale' }
+      - {
+          series: 'background_jobs{cluster="good",name="namespace_move",state="waiting"}',
+          values: '_x50 1x39',
+        }
+      - { series: 'background_jobs{cluster="good",name="scrubbing",state="running"}', values: '1x90' }
       - { series: 'wal_pending_seconds{cluster="bad"}', values: '5x90' }
       - { series: 'wal_pending_seconds{cluster="good"}', values: '0x90' }
       - { series: 'watch_drops_total{cluster="bad",reason="overflow"}', values: '0+10x90' }
@@ -131,6 +139,8 @@ tests:
           - { labels: '{alertname="AgentStateStorageFull",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateDiskFillingUp",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateCopyLacksRoom",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateJobFailing",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateJobWaiting",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateQuotaNearlyFull",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateWatchDrops",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateWatchBacklog",cluster="bad"}', value: 1 }

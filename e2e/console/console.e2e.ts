@@ -305,6 +305,7 @@ function consoleTests(): void {
       body: { regions: ['us-west-2'], replicas: 1 },
     });
     await ui.shows('moved', ui.named('Moves'));
+    await ui.shows(/Nothing is running|running|waiting/, ui.named('Background work'));
     await ui.expectAccessible();
     await ui.shows('Version unknown', ui.named('node-3'));
     await cluster.node('node-3').start();

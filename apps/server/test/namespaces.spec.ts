@@ -177,6 +177,7 @@ const OPERATORS_OTHER_VERBS = [
   ['GET', '/admin/manifest'],
   ['POST', '/admin/trim-wal'],
   ['GET', '/admin/cluster'],
+  ['GET', '/admin/jobs'],
   ['POST', '/admin/cluster/nodes'],
   ['DELETE', '/admin/cluster/nodes/x'],
   ['POST', '/admin/cluster/transfer-leader'],

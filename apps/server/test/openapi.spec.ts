@@ -137,6 +137,7 @@ const OPERATIONS = [
   ['get', '/admin/revocations'],
   ['delete', '/admin/revocations/{kind}/{value}'],
   ['get', '/admin/cluster'],
+  ['get', '/admin/jobs'],
   ['post', '/admin/explain-query'],
   ['post', '/admin/cluster/nodes'],
   ['post', '/admin/cluster/transfer-leader'],

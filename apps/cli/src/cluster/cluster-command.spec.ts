@@ -126,6 +126,26 @@ test('skips an unavailable node, but sends a POST only once', async () => {
   expect(err).toContain('http://127.0.0.1:1');
 });
 
+test('jobs shows the state of each job, and its cause in full', async () => {
+  const idle = { key: null, reason: null, progress: null, last_error: null };
+  const jobs = [
+    { ...idle, name: 'value_collection', key: 'group 1', state: 'failing', last_error: 'EACCES: denied' },
+    { ...idle, name: 'scrubbing', state: 'running', progress: 'the log' },
+  ];
+  node.reply = { status: 200, text: JSON.stringify(jobs) };
+  expect((await run('jobs')).out).toBe(
+    [
+      'JOB               KEY      STATE    PROGRESS',
+      'value_collection  group 1  failing  -',
+      'scrubbing         -        running  the log',
+      '',
+      'value_collection (group 1): EACCES: denied\n',
+    ].join('\n'),
+  );
+  node.reply = { status: 200, text: '[]' };
+  expect((await run('jobs')).out).toContain('no background work');
+});
+
 test('the commands that change a cluster send the right requests', async () => {
   node.reply = { status: 200, text: '{"state":"leaving"}' };
   expect((await run('remove-node a/b')).out).toContain('removing a/b');

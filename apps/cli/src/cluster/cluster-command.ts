@@ -3,6 +3,7 @@ import { type Terminal, UsageError } from '../terminal';
 import { AdminClient } from './admin-client';
 import { type RequestOptions as Options, CONNECTION_HELP, requestCommand, print } from './request-command';
 import { type ClusterStatus, explainStatus } from './cluster-status';
+import { jobsCommand } from './jobs-command';
 
 const STATUS_HELP = `${CONNECTION_HELP}
 LAG is the number of committed log entries that a member has not confirmed. Only the leader of the group reports it: "?"
@@ -53,6 +54,7 @@ export function clusterCommand(terminal: Terminal): Command {
   return new Command('cluster')
     .description('show and change a running cluster')
     .addCommand(statusCommand(terminal))
+    .addCommand(jobsCommand(terminal))
     .addCommand(removeCommand(terminal))
     .addCommand(transferCommand(terminal))
     .addCommand(moveCommand(terminal))

@@ -75,7 +75,17 @@ interface Snapshot {
   readonly bytes: number;
 }
 
+interface Job {
+  readonly name: string;
+  readonly key: string | null;
+  readonly state: 'running' | 'waiting' | 'failing';
+  readonly reason: string | null;
+  readonly progress: string | null;
+  readonly last_error: string | null;
+}
+
 interface Responses {
+  readonly jobs: readonly Job[];
   readonly cluster: Cluster;
   readonly namespaces: readonly Placement[];
   readonly snapshots: { readonly snapshots: readonly Snapshot[] };

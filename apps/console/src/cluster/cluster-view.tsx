@@ -6,6 +6,7 @@ import { useSession } from '../api/session';
 import { count, number, size } from '../values/format';
 import { Relative, Stats } from '../values/labels';
 import { Command, Empty, ReadState } from '../widgets/notices';
+import { BackgroundJobs } from './background-jobs';
 
 /** Under load, a healthy follower is a few entries behind. */
 const LAGGING_ENTRIES = 1_000;
@@ -82,6 +83,7 @@ export function ClusterView() {
         <Moves cluster={cluster} />
         <Homes cluster={cluster} />
         <Snapshots />
+        <BackgroundJobs />
       </div>
       <GroupTable cluster={cluster} />
     </>

@@ -7,6 +7,7 @@ import { DeletionsModule } from './deletions/deletions.module';
 import { ErasuresModule } from './erasures/erasures.module';
 import { HealthModule } from './health/health.module';
 import { ImportsModule } from './imports/imports.module';
+import { JobsModule } from './jobs/jobs.module';
 import { LeasesModule } from './leases/leases.module';
 import { ListingsModule } from './listings/listings.module';
 import { McpModule } from './mcp/mcp.module';
@@ -47,6 +48,7 @@ import { WatchModule } from './watch/watch.module';
     TokensModule,
     HealthModule,
     ClusterModule,
+    JobsModule,
     NamespaceSettingsModule,
     SnapshotsModule,
     RolesModule,

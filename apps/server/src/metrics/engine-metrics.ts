@@ -1,5 +1,5 @@
 import { type Registry, Counter, Gauge, Histogram } from 'prom-client';
-import type { DiskStatus, QuotaReport, RunsReport, WaitObserver } from '#replication';
+import type { DiskStatus, JobReport, QuotaReport, RunsReport, WaitObserver } from '#replication';
 import { FAULT_REASONS } from '#transport';
 import { registerDiskMetrics } from './disk-metrics';
 import { registerQuotaMetrics } from './quota-metrics';
@@ -72,6 +72,7 @@ export interface EngineGauges {
   readonly walPendingSeconds: number;
   readonly storageBytes: Readonly<Record<string, number>>;
   readonly disk: DiskStatus;
+  readonly jobs: () => readonly JobReport[];
   /** Offset of this node's clock from the trusted time or from the other nodes. */
   readonly clockAheadSeconds: number;
   readonly logTimeAheadSeconds: number;
@@ -235,6 +236,13 @@ export class EngineMetrics implements EngineObserver {
     this.labelled(registry, 'storage_bytes_total', 'Bytes on disk', 'kind', (gauges) =>
       Object.entries(gauges.storageBytes),
     );
+    this.labelled(
+      registry,
+      'background_jobs',
+      'Background work that is running, waiting or failing, by the name of its job',
+      ['name', 'state'],
+      (gauges) => gauges.jobs().map(({ name, state }) => [[name, state], 1]),
+    );
     this.registerClusterGauges(registry);
   }
 
@@ -287,6 +295,7 @@ export class EngineMetrics implements EngineObserver {
     );
   }
 
+  /** Values with the same labels add up. */
   private labelled(
     registry: Registry,
     name: string,
@@ -304,7 +313,7 @@ export class EngineMetrics implements EngineObserver {
         this.reset();
         const gauges = read();
         for (const [labelValues, value] of gauges ? values(gauges) : [])
-          this.labels(...[labelValues].flat()).set(value);
+          this.labels(...[labelValues].flat()).inc(value);
       },
     });
   }

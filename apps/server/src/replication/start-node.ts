@@ -310,6 +310,7 @@ function gauges(node: Node, { log, snapshots }: NodeData, bus: WatchBus | undefi
     logTimeAheadSeconds: node.engine.time.logAheadMs() / 1_000,
     storageBytes: { wal: bytes, state: node.stateBytes(), snapshots: snapshots.bytes() },
     disk: node.diskStatus(),
+    jobs: () => node.engine.jobs.report(),
     groups: node.replicas().map(({ group, term, role, leader, commit, applied, health = 'ok' }) => ({
       group,
       health,

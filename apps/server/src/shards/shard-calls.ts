@@ -1,5 +1,5 @@
 import type { MetricObjectWithValues, MetricValue } from 'prom-client';
-import type { ReadinessCheck, SnapshotOperations } from '#replication';
+import type { JobReport, ReadinessCheck, SnapshotOperations } from '#replication';
 
 export type ShardMetric = Omit<MetricObjectWithValues<MetricValue<string>>, 'collect'>;
 
@@ -7,6 +7,7 @@ export type ShardMetric = Omit<MetricObjectWithValues<MetricValue<string>>, 'col
 export interface ShardCalls extends Pick<SnapshotOperations, 'isTaking' | 'manifest' | 'planTrim' | 'trim'> {
   ping(): void;
   readiness(): readonly ReadinessCheck[];
+  jobs(): readonly JobReport[];
   metrics(): Promise<readonly ShardMetric[]>;
   /** Returns a number for the two calls below; `undefined` if the shard has no such replica. */
   openDump(ns: string | undefined): Promise<number | undefined>;

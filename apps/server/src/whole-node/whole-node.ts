@@ -6,6 +6,7 @@ import {
   type DumpStream,
   type Engine,
   isComplete,
+  type JobReport,
   type LogSegment,
   type NodeManifest,
   type ReadinessCheck,
@@ -43,6 +44,7 @@ export class WholeNode {
   ) {
     shards.handle({
       readiness: () => [...engine.readiness(), ...resharding.checks],
+      jobs: () => engine.jobs.report(),
       // Drops the functions, which can't be copied.
       metrics: async () =>
         (await ownMetrics.registry.getMetricsAsJSON()).map(({ name, help, type, values, aggregator }) => ({
@@ -84,6 +86,11 @@ export class WholeNode {
     const byName = new Map<string, ReadinessCheck>();
     for (const check of all.flat()) if (!check.ok || !byName.has(check.name)) byName.set(check.name, check);
     return [...byName.values()];
+  }
+
+  /** Fails if a shard doesn't respond, so that an empty list proves that nothing fails. */
+  async jobs(): Promise<readonly JobReport[]> {
+    return (await this.shards.each((shard) => this.shards.call(shard, 'jobs'))).flat();
   }
 
   /** Fails if a shard doesn't respond: without it, counters would seem to have been reset. */
