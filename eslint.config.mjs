@@ -41,6 +41,52 @@ const WALL_CLOCK = [
     'The wall clock can be wrong. Use engine.time or replica.time, or the monotonic clock for a duration.',
 }));
 
+/** The code whose background work must be a job; see libs/replication/src/jobs/jobs.ts. */
+const FEATURES = [
+  'libs/replication/src/features/**/*.ts',
+  'libs/storage/src/{deletion-compaction.ts,values/*.ts}',
+  'apps/server/src/backup/*.ts',
+];
+/** The files of features that may have timers, or start work without awaiting it. None of them repeats work on its own. */
+const OUTSIDE_OF_JOBS = [
+  // They serve waiting clients, watches or peers, and end with them.
+  'changes/{bus-feed,changes-service,remote-tailer,scan-service}',
+  'claims/{claim-desk,run-desk}',
+  'pools/{offer-board,run-news}',
+  'quotas/quota-gate',
+  'streams/combined-streams',
+  // One request polls until its deadline.
+  'namespaces/namespace-admin',
+  'removals/removals',
+  'reopening/reopenings',
+  'rewinds/rewind-requests',
+  'runs/run-census',
+  'snapshots/{checkpoint-verifier,peer-parts,requested-trim}',
+  // Steps of a copy, for a request as well as for a job.
+  'moves/{arrivals,row-client}',
+  'reservations/{lent-room,log-copies,log-copy}',
+  'snapshots/snapshot-rewriter',
+  // An entry of the log starts a snapshot on all replicas.
+  'snapshots/{named-snapshots,node-snapshots,part-queue,snapshot-notices,snapshot-room}',
+  // A single question to a peer, whose response is cached.
+  'health/peer-reports',
+  'membership/join-guard',
+  // The comments of these classes give their reasons.
+  'erasure/replaced-states',
+  'retention/expiry-alarm',
+].map((files) => `libs/replication/src/features/${files}.ts`);
+/** The retries of one upload, and the limits of two waits. */
+const BACKUP_TIMERS = 'apps/server/src/backup/{base-upload,node-requests}.ts';
+const OWN_LOOPS = [
+  'CallExpression[callee.property.name="after"]',
+  'Identifier[name=/^set(Timeout|Interval)$/]',
+  'ExpressionStatement > UnaryExpression[operator="void"]',
+].map((selector) => ({
+  selector,
+  message:
+    'Declare background work with jobs.add, which runs it, stops it and reports its errors. Wait with pass.sleep.',
+}));
+
 export default tseslint.config(
   { ignores: ['**/{dist,.venv,node_modules}/**', ...UNLINTED] },
   // The types of adapters need their frameworks, so tools/adapters applies these rules where those are installed.
@@ -84,6 +130,11 @@ export default tseslint.config(
     files: ['{apps/server,libs/!(testkit)}/src/**/*.ts'],
     ignores: [...TESTS, ...WALL_CLOCK_READERS],
     rules: { 'no-restricted-syntax': ['error', ...WALL_CLOCK] },
+  },
+  {
+    files: FEATURES,
+    ignores: [...TESTS, ...OUTSIDE_OF_JOBS, BACKUP_TIMERS],
+    rules: { 'no-restricted-syntax': ['error', ...WALL_CLOCK, ...OWN_LOOPS] },
   },
   {
     // The core is a function of state and input; see ARCHITECTURE.md.
