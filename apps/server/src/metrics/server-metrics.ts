@@ -148,8 +148,11 @@ class BoundedLabels {
   }
 }
 
-/** Sampling interval; it is subtracted from the reported delay. */
-const RESOLUTION_MS = 20;
+/**
+ * Sampling interval; it is subtracted from the reported delay. prom-client samples at the same interval and starts in the same
+ * turn, so both share their wake-ups, which are much of an idle node's CPU time.
+ */
+const RESOLUTION_MS = 10;
 const NANOSECONDS_PER_SECOND = 1e9;
 
 /**
