@@ -10,7 +10,7 @@ const KEPT_ERRORS = 16;
 export class Pass {
   /** For example, `3 of 8 files`. */
   progress: string | undefined;
-  /** Set it while the pass waits, or if it ends with work that has to wait. For example, `the log awaits its upload`. */
+  /** See {@link waitFor}. A pass that has waited clears it when it continues. */
   reason: string | undefined;
   /** The first arguments of {@link tolerate}. */
   readonly tolerated: unknown[] = [];
@@ -31,6 +31,11 @@ export class Pass {
   readonly tolerate = (error: unknown): void => {
     if (this.tolerated.length < KEPT_ERRORS) this.tolerated.push(error);
   };
+
+  /** Reports work that has to wait, until the next pass ends. For example, `group 2 has no leader`. */
+  waitFor(reason: string): void {
+    this.reason = reason;
+  }
 
   throwIfCancelled(): void {
     if (this.isCancelled) throw new StateError('not_ready', 'The job was cancelled.');

@@ -20,7 +20,7 @@ export class JobView {
   @ApiProperty({
     type: String,
     nullable: true,
-    example: 'group 1 has no leader, or the copy starts over',
+    example: 'group 1 has no leader',
     description: 'The cause of a wait; null in the other states',
   })
   reason!: string | null;

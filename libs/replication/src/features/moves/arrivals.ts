@@ -47,19 +47,22 @@ export class Arrivals {
       if (directory.namespaces.get(ns)?.movingTo === undefined) this.triedSources.delete(ns);
   }
 
-  /** Makes one attempt. Returns whether the target owns the namespace. */
-  async attempt(document: Versioned<NamespaceDocument>, target: Replica): Promise<boolean> {
+  /** Makes one attempt. `restarted`: it has only cancelled a failed one, and changed the document. */
+  async attempt(
+    document: Versioned<NamespaceDocument>,
+    target: Replica,
+  ): Promise<'owned' | 'restarted' | 'leaderless'> {
     const { oldGroup, room } = this.options;
     const { ns } = document;
     const generation = document.generation + 1;
     const known = target.ownership.get(ns);
     const hasBegun = known?.generation === generation;
-    if (hasBegun && known.state === 'owned') return true;
+    if (hasBegun && known.state === 'owned') return 'owned';
     const copy = await this.newCopy(document, target);
-    if (copy === undefined) return false;
+    if (copy === undefined) return 'leaderless';
     let isHandedOver = false;
     if (hasBegun && this.reportsCauses) {
-      if (await oldGroup.startOver(document)) return false;
+      if (await oldGroup.startOver(document)) return 'restarted';
       isHandedOver = true;
       room.handedOver(ns);
     }
@@ -69,7 +72,7 @@ export class Arrivals {
     // Watchers have been sent positions of the old group for as long as it served the namespace.
     const seqFloor = await this.advance(attempt, 'released');
     await copy.propose({ kind: 'ownership', ns, generation, state: 'owned', seqFloor });
-    return true;
+    return 'owned';
   }
 
   /** Replicas of older releases don't report that a copy needs the freeze, so any failure may mean that. */

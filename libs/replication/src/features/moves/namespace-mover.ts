@@ -102,9 +102,12 @@ export class NamespaceMover {
   private async moveIn(pass: Pass, document: Versioned<NamespaceDocument>, target: Replica): Promise<void> {
     const { ns, group } = document;
     pass.progress = `copying from group ${group} to group ${target.group}`;
-    if (!(await this.options.arrivals.attempt(document, target))) {
-      pass.reason = `group ${group} has no leader, or the copy starts over`;
-      return;
+    const result = await this.options.arrivals.attempt(document, target);
+    if (result === 'leaderless') return pass.waitFor(`group ${group} has no leader`);
+    if (result === 'restarted') {
+      // In the same pass: one that only cancels would count as a success, and end the backoff of a lasting failure.
+      await this.options.writer.refreshed();
+      return this.workOn(ns)?.(pass);
     }
     // The target of a fork usually has no rows, and neither has a namespace that is pinned before its first write.
     const left = readNamespace(target.store, ns) === undefined ? [] : [group];
@@ -163,10 +166,7 @@ export class NamespaceMover {
     if (replica && readNamespace(replica.store, ns) !== undefined && !replica.ownership.mayRead(ns))
       return this.erase(document, replica);
     const result = await this.reports.resultOf(document, done);
-    if (result === undefined) {
-      pass.reason = `some nodes still have its old files of group ${group}`;
-      return;
-    }
+    if (result === undefined) return pass.waitFor(`some nodes still have its old files of group ${group}`);
     await this.options.writer.writeNamespace({
       ...(keepsBackups ? document : confinedToPin(document, group, directory)),
       purging: document.purging.filter((one) => one !== done),
