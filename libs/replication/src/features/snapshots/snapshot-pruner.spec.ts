@@ -1,3 +1,4 @@
+import { SimJobs } from '#testkit';
 import { encodeBody } from '../../protocol/json-bodies';
 import type { SnapshotRecord } from './archive';
 import { PeerParts, type PeerPartsOptions } from './peer-parts';
@@ -75,4 +76,28 @@ test('if a requested snapshot has the same files, none loses them, and one warni
     deleted: [],
     warnings: ['the requested snapshot snap-2 keeps the old files of group 2'],
   });
+});
+
+test('a snapshot that cannot be deleted fails the job', async () => {
+  const jobs = new SimJobs();
+  const records = ['auto-1', 'auto-2'].map((snapshotId) => ({ snapshotId, parts: [{ digest: 'known' }] }));
+  const newest = () => Promise.resolve(records[1]);
+  const pruner = new SnapshotPruner({
+    archive: {
+      retain: () => Promise.reject(new Error('EPERM')),
+      forgetSizes: () => undefined,
+      bytes: () => 0,
+    },
+    clock: jobs.simClock,
+    policy: { keep: 1 },
+    log: { space: () => 'ok', stats: () => ({ freeBytes: 1_000, marginBytes: 0 }) },
+    peerParts: { lastThat: newest, lastIndependent: newest },
+    records: () => records,
+    blockedCopies: () => [],
+    isUploading: () => false,
+    isVerifying: () => false,
+  } as unknown as SnapshotPrunerOptions);
+  jobs.add(pruner.job);
+  await jobs.advance(500);
+  expect(jobs.report()).toMatchObject([{ name: 'snapshot_pruning', state: 'failing', lastError: 'EPERM' }]);
 });

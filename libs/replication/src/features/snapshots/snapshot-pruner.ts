@@ -1,5 +1,6 @@
 import type { GroupId } from '#contracts';
 import type { Job } from '../../jobs/job';
+import type { Pass } from '../../jobs/pass';
 import type { Clock, LogStore } from '../../ports';
 import type { SnapshotArchive, SnapshotRecord } from './archive';
 import type { SnapshotObserver } from './named-snapshots';
@@ -31,6 +32,12 @@ export interface SnapshotPrunerOptions {
   readonly observer: Pick<SnapshotObserver, 'changed' | 'warning'>;
 }
 
+interface DeletionOptions {
+  readonly most?: number;
+  readonly suffices?: typeof isReliable;
+  readonly pass?: Pass | undefined;
+}
+
 /** Measuring the checkpoints reads the links of all their files. */
 const MEASURE_EVERY_MS = 5_000;
 const KEEPS_REQUESTED: SnapshotRetention = { keep: 0 };
@@ -38,7 +45,7 @@ const KEEPS_REQUESTED: SnapshotRetention = { keep: 0 };
 /** Deletes the snapshots that the rules of `snapshot-retention.ts` select, and logs each one. */
 export class SnapshotPruner {
   /** Always due, because a checkpoint takes more space as its state changes. */
-  readonly job: Job = { name: 'snapshot_pruning', work: () => this.prune(), freesSpace: true };
+  readonly job: Job = { name: 'snapshot_pruning', work: (pass) => this.prune(pass), freesSpace: true };
   private nextMeasureMs = 0;
   private readonly reported = new Set<string>();
 
@@ -50,21 +57,21 @@ export class SnapshotPruner {
     return needsSuccessor(records(), (some) => archive.bytes(some), this.spareBytes);
   }
 
-  private async prune(): Promise<void> {
+  private async prune(pass: Pass): Promise<void> {
     const { archive, clock } = this.options;
     if (clock.monotonicMs() >= this.nextMeasureMs) {
       this.nextMeasureMs = clock.monotonicMs() + MEASURE_EVERY_MS;
       archive.forgetSizes();
     }
-    await this.deleteExpired();
-    await this.deleteBeyondShare();
-    await this.deleteBlockingParts();
+    await this.deleteExpired(pass);
+    await this.deleteBeyondShare(pass);
+    await this.deleteBlockingParts(pass);
   }
 
-  async deleteExpired(): Promise<void> {
+  async deleteExpired(pass?: Pass): Promise<void> {
     const { records, policy } = this.options;
     const expired = expiredSnapshots(records(), policy, false);
-    await this.delete(expired, 'newer ones have reached SNAPSHOT_KEEP', { suffices: isVerified });
+    await this.delete(expired, 'newer ones have reached SNAPSHOT_KEEP', { suffices: isVerified, pass });
   }
 
   /** Deletes old snapshots if that frees this many bytes, and returns them. An erasure deletes no requested one. */
@@ -80,7 +87,7 @@ export class SnapshotPruner {
    * A checkpoint keeps the files of a deleted state, and no complete snapshot can replace it before that state is back. So
    * even the last one loses that part, unless it was requested. A state is only deleted while a quorum of other nodes has it.
    */
-  async deleteBlockingParts(): Promise<void> {
+  async deleteBlockingParts(pass?: Pass): Promise<void> {
     const { archive, records, blockedCopies, isUploading, observer } = this.options;
     for (const { group, missingBytes } of blockedCopies()) {
       const holding = records()
@@ -98,9 +105,14 @@ export class SnapshotPruner {
           observer.changed(what, { snapshotId, group });
         }
       } catch (error) {
-        observer.warning('a part of a snapshot could not be deleted', error as Error);
+        this.failed(error, pass);
       }
     }
+  }
+
+  private failed(error: unknown, pass: Pass | undefined): void {
+    if (pass) pass.tolerate(error);
+    else this.options.observer.warning('old snapshots could not be deleted', error as Error);
   }
 
   private reportSpared(group: GroupId, holding: readonly SnapshotRecord[]): void {
@@ -115,14 +127,14 @@ export class SnapshotPruner {
     }
   }
 
-  private async deleteBeyondShare(): Promise<void> {
+  private async deleteBeyondShare(pass: Pass): Promise<void> {
     const { log } = this.options;
     while (this.beyondShare().length > 0) {
       // The last reading may precede a deletion.
       await log.checkSpace();
       const reason =
         log.space() === 'low' ? 'the disk is nearly full' : 'snapshots exceed their share of the disk';
-      if ((await this.delete(this.beyondShare(), reason, { most: 1 })).length === 0) return;
+      if ((await this.delete(this.beyondShare(), reason, { most: 1, pass })).length === 0) return;
     }
   }
 
@@ -144,7 +156,7 @@ export class SnapshotPruner {
   private async delete(
     chosen: readonly SnapshotRecord[],
     reason: string,
-    { most = Infinity, suffices = isReliable } = {},
+    { most = Infinity, suffices = isReliable, pass }: DeletionOptions = {},
   ): Promise<readonly SnapshotRecord[]> {
     const { archive, log, records, peerParts, isUploading, isVerifying, observer } = this.options;
     if (chosen.length === 0) return [];
@@ -170,7 +182,7 @@ export class SnapshotPruner {
         return !deleted.has(record);
       });
     } catch (error) {
-      observer.warning('old snapshots could not be deleted', error as Error);
+      this.failed(error, pass);
       return [];
     }
     for (const { snapshotId } of deleted)
