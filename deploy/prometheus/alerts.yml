@@ -136,8 +136,8 @@ groups:
           description: '{{ $labels.instance }} needs {{ $value | humanize1024 }}B more free disk space. Waiting work: {{ $labels.work }}.'
           runbook: docs/operations/troubleshooting.md#a-copy-waits-for-disk-space
       - alert: AgentStateJobFailing
-        # During a long attempt, a failing job counts as running.
-        expr: 'max by (cluster, instance, name) (max_over_time(background_jobs{state="failing"}[10m])) > 0'
+        # A job disappears for a moment during an election or a restart.
+        expr: 'max by (cluster, instance, name) (max_over_time(background_jobs{state="failing"}[2m])) > 0'
         for: 20m
         labels:
           severity: warning

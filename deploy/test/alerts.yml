@@ -63,7 +63,7 @@ tests:
       - { series: 'wal_fsync_seconds_bucket{cluster="good",le="+Inf"}', values: '0+60x90' }
       - { series: 'background_jobs{cluster="bad",name="backup",state="failing"}', values: '_x60 1x29' }
       - { series: 'background_jobs{cluster="bad",name="namespace_move",state="waiting"}', values: '1x90' }
-      - { series: 'background_jobs{cluster="good",name="backup",state="failing"}', values: '_x75 1x5 stale' }
+      - { series: 'background_jobs{cluster="good",name="backup",state="failing"}', values: '_x68 1x13 stale' }
       - {
           series: 'background_jobs{cluster="good",name="namespace_move",state="waiting"}',
           values: '_x50 1x39',

@@ -135,6 +135,17 @@ test('a job without room waits indefinitely, and repeats its request each second
   expect(jobs.warnings).toEqual([]);
 });
 
+test('a job whose long passes all fail stays failing, and its pace delays it by five minutes at most', async () => {
+  const work = jest.fn((pass: Pass) => pass.sleep(720_000).then(() => Promise.reject(new Error('EIO'))));
+  jobs.add({ name: 'test', pace: { factor: 20 }, work });
+  await jobs.advance(0);
+  for (let minute = 1; minute <= 60; minute++) {
+    await jobs.advance(60_000);
+    expect(jobs.report()).toMatchObject([{ state: minute < 12 ? 'running' : 'failing' }]);
+  }
+  expect(work.mock.calls.length).toBeGreaterThanOrEqual(4);
+});
+
 test('a long pass after a failure counts as running', async () => {
   const work = jest.fn((pass: Pass) => pass.sleep(3_600_000)).mockRejectedValueOnce(new Error('EIO'));
   jobs.add({ name: 'test', work });

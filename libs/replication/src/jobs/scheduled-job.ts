@@ -12,8 +12,10 @@ export interface JobsOptions {
   readonly onFatal: (error: Error) => void;
 }
 
-/** A pass that has lasted this long has got past the obstacle of the previous one. No step takes as long. */
+/** A pass has overcome the obstacle of the previous one once it has lasted twice as long as that, plus this time. */
 const UNDER_WAY_MS = 15_000;
+/** Limits the pace after an error, so that a report doesn't show a passing one for hours. */
+const LONGEST_PAUSE_AFTER_ERROR_MS = 300_000;
 
 /** The state of one subject. A subject has none while it has no pass, pause or trouble. */
 class Slot {
@@ -26,6 +28,7 @@ class Slot {
   cancelTimer: (() => void) | undefined;
   /** The last pass that has ended. */
   last: Pass | undefined;
+  lastTookMs = 0;
   trouble: Trouble | undefined;
   /** The messages of that pass's errors, if they were logged. */
   logged: string[] = [];
@@ -103,8 +106,8 @@ export class ScheduledJob<Subject = void> {
   *report(): Generator<JobReport> {
     const { name, keyOf } = this.job;
     const nowMs = this.options.clock.monotonicMs();
-    for (const [subject, { running, last, trouble }] of this.slots) {
-      const isUnderWay = running !== undefined && nowMs - running.startMs >= UNDER_WAY_MS;
+    for (const [subject, { running, last, lastTookMs, trouble }] of this.slots) {
+      const isUnderWay = running !== undefined && nowMs - running.startMs >= 2 * lastTookMs + UNDER_WAY_MS;
       const reason = running?.pass.reason ?? (isUnderWay ? undefined : (trouble?.message ?? last?.reason));
       if (running === undefined && reason === undefined) continue;
       const isFailing = trouble?.isFailing === true && !isUnderWay;
@@ -155,7 +158,9 @@ export class ScheduledJob<Subject = void> {
     const trouble = troubleAfter(errors, slot.trouble, nowMs);
     slot.last = pass;
     slot.trouble = trouble;
-    slot.paceUntilMs = job.pace ? nowMs + pauseAfter(nowMs - startMs, job.pace) : -Infinity;
+    slot.lastTookMs = nowMs - startMs;
+    const pauseMs = job.pace ? pauseAfter(slot.lastTookMs, job.pace) : -Infinity;
+    slot.paceUntilMs = nowMs + (trouble ? Math.min(pauseMs, LONGEST_PAUSE_AFTER_ERROR_MS) : pauseMs);
     const backsOff = thrown && trouble && !job.isOnRequest;
     slot.backoffUntilMs = backsOff ? nowMs + backoffAfter(thrown, trouble, job.retryMs) : -Infinity;
     this.warn(subject, slot, trouble?.isFailing ? errors : []);

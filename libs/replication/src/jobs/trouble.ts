@@ -52,10 +52,10 @@ function isExpected(error: Error): boolean {
   return error instanceof StateError || error instanceof StateDiskFull || error instanceof StateCorruption;
 }
 
-/** The state machine and parsers quote ids and content, and RocksDB prints keys in hexadecimal. */
+/** The state machine and parsers quote ids and content, and RocksDB prints keys in upper-case hexadecimal. */
 function describe({ message }: Error): string {
   return message
     .replace(/".*"/s, '"…"')
-    .replace(/\b[0-9A-F]{16,}\b/gi, '…')
+    .replace(/\b[0-9A-F]{16,}\b/g, '…')
     .slice(0, MESSAGE_CHARACTERS);
 }
