@@ -3,13 +3,16 @@ import type { ProposeOutcome } from '#raft';
 
 type Rejection = Extract<CommandOutcome, { kind: 'rejected' }>;
 
+export function errorOf({ code, detail, extras }: Rejection): StateError {
+  return new StateError(code, detail, extras);
+}
+
 /** Returns the outcome of a command or a read, or throws its rejection as an error. */
 export function unlessRejected<Outcome extends { readonly kind: string }>(
   outcome: Outcome,
 ): Exclude<Outcome, { kind: 'rejected' }> {
   if (outcome.kind !== 'rejected') return outcome as Exclude<Outcome, { kind: 'rejected' }>;
-  const { code, detail, extras } = outcome as Outcome & Rejection;
-  throw new StateError(code, detail, extras);
+  throw errorOf(outcome as Outcome & Rejection);
 }
 
 export function overloaded(): StateError {

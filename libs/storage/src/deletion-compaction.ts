@@ -183,7 +183,7 @@ export class DeletionCompaction {
       await pass.nextTurn();
     }
     if (Math.min(bytes, liveBytes) > roomBytes) {
-      pass.reason = 'the disk has no room for a compaction';
+      pass.waitFor('the disk has no room for a compaction');
       return false;
     }
     if (liveBytes > freeBytes) await disk?.reserve.release();

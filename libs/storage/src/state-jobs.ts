@@ -16,7 +16,7 @@ let standalone: Jobs | undefined;
 
 /** The states of a process take turns: they share the free space, and each compaction blocks a thread of libuv's pool. */
 export function inTurn<Result>(pass: Pass, work: () => Promise<Result>): Promise<Result> {
-  pass.reason = 'another state is being compacted';
+  pass.waitFor('another state is being compacted');
   const turn = lastTurn.then(() => {
     pass.reason = undefined;
     pass.throwIfCancelled();

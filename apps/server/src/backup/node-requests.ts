@@ -102,7 +102,7 @@ export class NodeRequests implements BackupPort {
     const { logger, failed } = this.options;
     const { group, index } = save;
     try {
-      if (await this.awaitsUploader(save)) pass.reason = 'another node uploads these entries';
+      if (await this.awaitsUploader(save)) pass.waitFor('another node uploads these entries');
       else {
         await this.upload(group, index);
         save.result = 'saved';
@@ -151,7 +151,7 @@ export class NodeRequests implements BackupPort {
       pin.result = true;
       return;
     }
-    if (isGone === false) pass.reason = 'another node rewrites the backup';
+    if (isGone === false) pass.waitFor('another node rewrites the backup');
     // Each pass lists the target, which costs money on S3.
     this.pinning.startIn(pin.pauseMs, pin);
     pin.pauseMs = Math.min(2 * pin.pauseMs, config.backupIntervalSeconds * 1_000);

@@ -138,7 +138,7 @@ export class ValueCollector {
     const planned = this.plan();
     const chosen = new Set((await this.withinRoom(planned)).map(({ file }) => file));
     if (chosen.size === 0) {
-      if (planned.length > 0) pass.reason = 'the disk has no room for the values that must move';
+      if (planned.length > 0) pass.waitFor('the disk has no room for the values that must move');
       return false;
     }
     pass.progress = `emptying ${chosen.size} of ${planned.length} value files`;
@@ -202,7 +202,7 @@ export class ValueCollector {
     return inTurn(pass, async () => {
       const stepBytes = (await spareBytes()) / 2;
       if (stepBytes < rocks.compaction.workingBytes) {
-        pass.reason = 'the disk has no room to move values out of the tables';
+        pass.waitFor('the disk has no room to move values out of the tables');
         return;
       }
       pass.progress = 'moving values out of the tables';

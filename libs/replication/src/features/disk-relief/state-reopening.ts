@@ -23,8 +23,9 @@ export class StateReopening {
       name: 'state_reopening',
       subjects: () => this.nextGroups().slice(0, 1),
       keyOf: keyOfGroup,
-      isDue: () => isOpened() && !driver.isDiskHung && log.stats().freeBytes >= LEAST_FREE_BYTES,
-      work: (_, group) => this.reopen(group),
+      isDue: () => isOpened() && !driver.isDiskHung,
+      work: async (pass, group) =>
+        log.stats().freeBytes < LEAST_FREE_BYTES ? pass.waitFor('the disk is full') : this.reopen(group),
       freesSpace: true,
       delaysStop: true,
       isFatal: (error) => error instanceof UncertainInstall,

@@ -199,7 +199,7 @@ export class DataEraser {
     const leaving = due.filter(({ keepsBackups }) => keepsBackups !== true);
     if (leaving.every(({ ns, index }) => backups?.removeNamespace(group, ns, index) ?? true))
       progress.step = 'done';
-    else pass.reason = `the backup of group ${group} still has a pinned namespace`;
+    else pass.waitFor(`the backup of group ${group} still has a pinned namespace`);
   }
 
   /** Backups stay: any client can start an erasure, and must not cause the rewriting of all backups. */
@@ -231,9 +231,13 @@ export class DataEraser {
   }
 
   /** Comes first: until then, each new checkpoint has the data, and the value files can't be wiped. */
-  private rewriteState(pass: Pass, replica: Replica, to: LogIndex): Promise<boolean> {
+  private async rewriteState(pass: Pass, replica: Replica, to: LogIndex): Promise<boolean> {
     pass.progress = `the state of group ${replica.group}`;
-    return this.options.snapshots.rewriter.withRoom(() => this.states.rewriteThrough(replica, to));
+    const { rewriter } = this.options.snapshots;
+    return (
+      (await rewriter.withRoom(() => this.states.rewriteThrough(replica, to))) ||
+      waits(pass, `a dump, a snapshot or a copy still uses the old state of group ${replica.group}`)
+    );
   }
 
   /** Returns whether the derived files, the named snapshots and the value files are free of the data. */
@@ -276,14 +280,14 @@ export class DataEraser {
       // The new state contains these entries and became durable when it was installed.
       log.compact(group, to);
     }
-    if (!(await log.purge())) return false;
+    if (!(await log.purge())) return waits(pass, 'old files of the log are not rewritten yet');
     progress.step = 'backups';
     return true;
   }
 }
 
 function waits(pass: Pass, reason: string): false {
-  pass.reason = reason;
+  pass.waitFor(reason);
   return false;
 }
 

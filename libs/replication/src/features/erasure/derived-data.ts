@@ -23,7 +23,7 @@ export class DerivedLeftovers {
       isDue: () => this.mayExist,
       work: async (pass) => {
         const { left } = this;
-        if ((await derived?.purge([])) === false) pass.reason = 'the search indexes are not ready';
+        if ((await derived?.purge([])) === false) pass.waitFor('the search indexes are not ready');
         else this.purged = left;
       },
     });

@@ -1,7 +1,7 @@
 // The commands of erasures, in the groups that this node leads.
 import type { ErasureReport } from '#contracts';
 import type { Directory } from '../../cluster/directory';
-import { isMoved } from '../../errors';
+import { isMoved, unlessRejected } from '../../errors';
 import type { Replica } from '../../group/replica';
 import { STEP_PACE } from '../../jobs/pace';
 import type { Pass } from '../../jobs/pass';
@@ -32,9 +32,8 @@ export class ErasureSteps {
     const startMs = clock.monotonicMs();
     this.pass.throwIfCancelled();
     try {
-      await submitStep(clock, this.replica, {
-        command: { kind: 'erasureStep', ns, id, ...STEP, ...reported },
-      });
+      const command = { kind: 'erasureStep', ns, id, ...STEP, ...reported } as const;
+      unlessRejected(await submitStep(clock, this.replica, { command }));
     } catch (error) {
       if (isMoved(error)) return false;
       throw error;

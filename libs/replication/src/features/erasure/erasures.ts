@@ -15,6 +15,7 @@ import {
 } from '#state-machine';
 import { joinGivenUp } from '../../cluster/earlier-groups';
 import { expectedMembers } from '../../cluster/expected-members';
+import { unlessRejected } from '../../errors';
 import type { NodeTime } from '../../group/log-time';
 import type { Stage } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
@@ -181,7 +182,7 @@ export class Erasures {
     const nodes = expectedMembers(directory.nodes);
     const results = await Promise.all(nodes.map(({ member }) => snapshots.request(member, request)));
     const late = nodes.filter((_, at) => results[at] === undefined);
-    if (late.length > 0) pass.reason = `the snapshots of ${namesOf(late)} are not rewritten yet`;
+    if (late.length > 0) pass.waitFor(`the snapshots of ${namesOf(late)} are not rewritten yet`);
     await inBatches(due, async ({ ns, number, id, isEmpty }) => {
       const erasure = !pass.isCancelled && readPendingErasure(replica.store, number, id);
       const report = erasure && this.reportOf({ ns, erasure, isEmpty }, nodes, results);
@@ -231,7 +232,7 @@ export class Erasures {
     pass.throwIfCancelled();
     const costMs = roundCostMs(this.rewrittenBytes(replica), roundsPerDay);
     const command = { kind: 'erasureRound', round: round.confirmed.number + 1, costMs, nodes } as const;
-    await submitStep(clock, replica, { command });
+    unlessRejected(await submitStep(clock, replica, { command }));
   }
 
   /** A round copies the tables of the state and of each snapshot. Under earlier rules, all rounds must cost the same. */
@@ -248,7 +249,7 @@ export class Erasures {
     // A new cluster has no documents of its nodes yet.
     if (nodes.length === 0) return;
     const late = nodes.filter(({ erasedMs }) => erasedMs === undefined);
-    if (late.length > 0) steps.pass.reason = `the files of ${namesOf(late)} are not rewritten yet`;
+    if (late.length > 0) steps.pass.waitFor(`the files of ${namesOf(late)} are not rewritten yet`);
     if (JSON.stringify(nodes) !== JSON.stringify(round.nodes)) await this.proposeRound(steps, round, nodes);
     if (statuses.some(({ awaitsSnapshot, space }) => awaitsSnapshot === true && space === 'ok'))
       await this.replaceSnapshots(steps);

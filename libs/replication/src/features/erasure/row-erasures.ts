@@ -52,7 +52,7 @@ export class RowErasures {
     const namespaces = this.namespaces.get(replica) ?? new Set();
     for (let hasWork = true; hasWork;) {
       hasWork = false;
-      pass.progress = `${namespaces.size} namespaces left`;
+      pass.progress = `namespaces left: ${namespaces.size}`;
       for (const ns of [...namespaces]) {
         pass.throwIfCancelled();
         const namespace = readNamespace(replica.store, ns);

@@ -1,5 +1,6 @@
 import type { NodeContext } from '../../cluster/node-context';
 import { isNoRoom } from '../../disk/no-room';
+import { errorOf } from '../../errors';
 import type { Replica } from '../../group/replica';
 import { STEP_PACE } from '../../jobs/pace';
 import type { Pass } from '../../jobs/pass';
@@ -55,7 +56,10 @@ async function takeRound(
     const startMs = clock.monotonicMs();
     const from = replica.applied;
     const outcome = await submitStep(clock, replica, { command, copiedBytes });
-    if (outcome.kind === 'rejected') waiting.add(command.ns);
+    if (outcome.kind === 'rejected') {
+      pass.tolerate(errorOf(outcome));
+      waiting.add(command.ns);
+    }
     room.releaseIfBuilt(command.ns);
     // A build on an idle group runs without pauses.
     const hasOtherWrites = replica.applied > from + round.length;

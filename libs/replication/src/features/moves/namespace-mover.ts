@@ -74,7 +74,7 @@ export class NamespaceMover {
       if (known?.state === 'frozen') return () => this.thawIfStranded(document);
     }
     const left = erasing.map((one) => this.ledReplica(one)).find((replica) => replica !== undefined);
-    if (left !== undefined) return () => this.erase(document, left);
+    if (left !== undefined) return (pass) => this.erase(pass, document, left);
     for (const one of purging) {
       const replica = this.ledReplica(one.group);
       const isResponsible = wasRetired(groups.get(one.group))
@@ -89,7 +89,7 @@ export class NamespaceMover {
     const lost = [...erasing, ...purging.map((one) => one.group)].find((one) =>
       cannotErase(one, this.options.directory),
     );
-    return lost === undefined ? undefined : () => this.abandon(document, lost);
+    return lost === undefined ? undefined : (pass) => this.abandon(pass, document, lost);
   }
 
   /** Returns this node's replica of a group if it leads the group and has applied all earlier entries. */
@@ -130,7 +130,7 @@ export class NamespaceMover {
   }
 
   /** Removes the rows of a namespace from a group that it has left. */
-  private async erase(document: Versioned<NamespaceDocument>, replica: Replica): Promise<void> {
+  private async erase(pass: Pass, document: Versioned<NamespaceDocument>, replica: Replica): Promise<void> {
     const { ns, visited, confined } = document;
     const { group, store } = replica;
     // Without a recorded state, the move to this group was cancelled before it started, or it is a former home.
@@ -141,7 +141,7 @@ export class NamespaceMover {
     if (hasBytes && (!visited.includes(group) || confined?.[group] !== undefined))
       return this.options.writer.writeNamespace({ ...withGroup(document, group), cleared: undefined });
     // A removal has left its rows as a draft. They must be gone before the files are rewritten.
-    if (hasDraft(store, ns)) return;
+    if (hasDraft(store, ns)) return pass.waitFor(`group ${group} still deletes the rows of its removal`);
     const propose = async (command: Command) =>
       unlessRejected(await submitStep(this.options.clock, replica, { command }));
     if (state !== undefined) await dropRows({ store, propose }, ns);
@@ -164,7 +164,7 @@ export class NamespaceMover {
     const { directory } = this.options;
     // A restore has brought the rows back.
     if (replica && readNamespace(replica.store, ns) !== undefined && !replica.ownership.mayRead(ns))
-      return this.erase(document, replica);
+      return this.erase(pass, document, replica);
     const result = await this.reports.resultOf(document, done);
     if (result === undefined) return pass.waitFor(`some nodes still have its old files of group ${group}`);
     await this.options.writer.writeNamespace({
@@ -175,8 +175,9 @@ export class NamespaceMover {
   }
 
   /** Forgets a group that can't erase anything, once no node has a replica of it. */
-  private async abandon(document: Versioned<NamespaceDocument>, group: GroupId): Promise<void> {
-    if (!(await this.reports.isDeleted(group))) return;
+  private async abandon(pass: Pass, document: Versioned<NamespaceDocument>, group: GroupId): Promise<void> {
+    if (!(await this.reports.isDeleted(group)))
+      return pass.waitFor(`some nodes still have a replica of group ${group}`);
     await this.options.writer.writeNamespace({
       ...(wasRetired(this.options.directory.groups.get(group)) ? document : withoutGroup(document, group)),
       erasing: document.erasing.filter((one) => one !== group),

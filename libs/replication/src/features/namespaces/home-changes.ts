@@ -8,6 +8,7 @@ import { moved, unlessRejected } from '../../errors';
 import { homeRuleRow } from '../../group/home-rules';
 import { patternOf } from '../../group/prefix-map';
 import type { Replica } from '../../group/replica';
+import type { Pass } from '../../jobs/pass';
 import { STEP_TIMEOUT_MS } from '../../jobs/steps';
 
 export type HomeChangesOptions = Pick<
@@ -35,20 +36,25 @@ export class HomeChanges {
   constructor(private readonly options: HomeChangesOptions) {}
 
   /** Takes the steps that are due in a group, if this node leads it. */
-  async advance(replica: Replica): Promise<void> {
+  async advance(pass: Pass, replica: Replica): Promise<void> {
     for (const pattern of this.options.directory.patterns.pending()) {
       const { change } = pattern;
       if (change === undefined || !replica.isReadyLeader) continue;
-      if (change.closing.includes(replica.group)) await this.close(replica, pattern, change);
+      if (change.closing.includes(replica.group)) await this.close(pass, replica, pattern, change);
       else if (change.closing.length === 0 && change.opening.includes(replica.group))
         await this.open(replica, pattern, change);
     }
   }
 
-  private async close(replica: Replica, pattern: StoredPattern, { to }: HomeChange): Promise<void> {
+  private async close(
+    pass: Pass,
+    replica: Replica,
+    pattern: StoredPattern,
+    { to }: HomeChange,
+  ): Promise<void> {
     const { prefix, generation } = pattern;
     // New namespaces wait between closing and opening, so the old homes stay open while a new one can't take over.
-    if (!(await this.areLed(to))) return;
+    if (!(await this.areLed(to))) return pass.waitFor(`a new group of ${patternOf(prefix)} has no leader`);
     const startSeq = replica.commitSeq;
     await this.detachNamespaces(replica, pattern);
     await this.passForgottenNames(replica, pattern, { to, afterSeq: 0 });

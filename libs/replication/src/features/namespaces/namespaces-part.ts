@@ -24,7 +24,7 @@ export function namespacesPart(context: NodeContext, { cancelMove }: MovesPart):
     ...ledReplicas(driver),
     isDue: () => directory.patterns.pending().length > 0,
     work: (pass, replica) =>
-      replica.group === META_GROUP ? reconciler.advance(pass) : homes.advance(replica),
+      replica.group === META_GROUP ? reconciler.advance(pass) : homes.advance(pass, replica),
   });
   const purging = jobs.add({
     name: 'pattern_erasure',

@@ -39,37 +39,49 @@ export class PrefixPurges {
     for (const pattern of directory.patterns.purging()) {
       for (const due of pattern.purging ?? []) {
         pass.throwIfCancelled();
-        if (due.group === replica.group) await this.stepInGroup(pattern, due, replica).catch(pass.tolerate);
+        if (due.group === replica.group)
+          await this.stepInGroup(pass, pattern, due, replica).catch(pass.tolerate);
         else if (replica.group === META_GROUP && cannotErase(due.group, directory))
-          await this.stepWithoutGroup(pattern, due).catch(pass.tolerate);
+          await this.stepWithoutGroup(pass, pattern, due).catch(pass.tolerate);
       }
     }
   }
 
-  private async stepInGroup(pattern: StoredPattern, due: PrefixPurge, replica: Replica): Promise<void> {
+  private async stepInGroup(
+    pass: Pass,
+    pattern: StoredPattern,
+    due: PrefixPurge,
+    replica: Replica,
+  ): Promise<void> {
     const { prefix } = pattern;
     const { group } = due;
-    if (this.isBeingLeft(prefix, group)) return;
+    if (this.isBeingLeft(prefix, group))
+      return pass.waitFor(`namespaces of ${patternOf(prefix)} are still leaving the group`);
     // A deposed leader may lack the entries that have removed the rows.
     await replica.readLinearizable(() => undefined, this.context.clock.monotonicMs() + TIMEOUT_MS);
     const restored = this.withRestoredRows(prefix, replica);
     if (due.index > 0)
-      return restored ? this.replace(pattern, { group, index: logIndex(0) }) : this.finish(pattern, due);
+      return restored
+        ? this.replace(pattern, { group, index: logIndex(0) })
+        : this.finish(pass, pattern, due);
     if (restored)
       return this.context.writer.writeNamespace({ ...restored, erasing: [...restored.erasing, group] });
     // The draft of an interrupted fork doesn't move, but expires.
     if ([...namesWithDrafts(replica.store)].some((ns) => ns.startsWith(prefix)))
-      return due.hadDrafts ? undefined : this.replace(pattern, { ...due, hadDrafts: true });
+      return due.hadDrafts
+        ? pass.waitFor('the rows of an interrupted fork have not expired yet')
+        : this.replace(pattern, { ...due, hadDrafts: true });
     if (due.hadDrafts || hasForgottenNames(replica.store) || this.wasVisited(prefix, group))
       return this.replace(pattern, { group, index: replica.applied });
     await this.end(pattern, group, []);
   }
 
-  private async stepWithoutGroup(pattern: StoredPattern, due: PrefixPurge): Promise<void> {
+  private async stepWithoutGroup(pass: Pass, pattern: StoredPattern, due: PrefixPurge): Promise<void> {
     const { group, index } = due;
     if (wasRetired(this.context.directory.groups.get(group)))
-      return index > 0 ? this.finish(pattern, due) : this.replace(pattern, { group, index: WHOLE_LOG });
+      return index > 0 ? this.finish(pass, pattern, due) : this.replace(pattern, { group, index: WHOLE_LOG });
     if (await this.reports.isDeleted(group)) await this.end(pattern, group, []);
+    else pass.waitFor(`some nodes still have a replica of group ${group}`);
   }
 
   private isBeingLeft(prefix: string, left: GroupId): boolean {
@@ -93,10 +105,10 @@ export class PrefixPurges {
     return directory.groups.get(group)?.hasRemoved === true;
   }
 
-  private async finish(pattern: StoredPattern, done: PrefixPurge): Promise<void> {
+  private async finish(pass: Pass, pattern: StoredPattern, done: PrefixPurge): Promise<void> {
     const { prefix, settings } = pattern;
     const result = await this.reports.resultOf({ ...pattern, ns: patternOf(prefix) }, done);
-    if (result === undefined) return;
+    if (result === undefined) return pass.waitFor(`some nodes still have old files of ${patternOf(prefix)}`);
     const before = regionsWithBytes({ ns: prefix }, done.group, this.context.directory);
     await this.end({ ...pattern, ...result }, done.group, intersection(settings.regions ?? [], before));
   }

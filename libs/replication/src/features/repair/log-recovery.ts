@@ -23,7 +23,7 @@ export class LogRecovery {
         const statuses = await this.gather();
         pass.throwIfCancelled();
         for (const replica of replicas) if (replica.guard) this.unmute(replica, replica.guard, statuses);
-        if (muted().length > 0) pass.reason = 'some voters of the groups have not responded';
+        if (muted().length > 0) pass.waitFor('some voters of the groups have not responded');
       },
     });
   }

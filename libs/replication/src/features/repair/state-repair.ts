@@ -54,7 +54,7 @@ export class StateRepair {
     const statuses = await gather();
     if (this.isUnneeded(group, statuses)) return host.discard(group);
     const source = this.sourceOf(group, statuses);
-    if (source === undefined) pass.reason = 'no intact copy is reachable';
+    if (source === undefined) pass.waitFor('no intact copy is reachable');
     if (source === undefined || pass.isCancelled) return;
     this.sources.set(group, source);
     const replica = driver.get(group);

@@ -2,6 +2,7 @@ import { changesRuns, type Command, META_GROUP, RUNS_LEVEL } from '#contracts';
 import { hasRunIndex, mayMatchRuns, readRules, Rules } from '#state-machine';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
+import { unlessRejected } from '../../errors';
 import { ruleOf } from '../../group/command-rules';
 import type { Replica } from '../../group/replica';
 import { submitStep } from '../../jobs/steps';
@@ -22,7 +23,9 @@ export function rulesPart(context: NodeContext): NodePart {
     work: async (_, replica) => {
       if (replica.group === META_GROUP || readRules(replica.reader) === Rules.budget) begun.add(replica);
       else if (!hasRunIndex(replica.reader))
-        await submitStep(clock, replica, { command: { kind: 'rules', version: Rules.budget } });
+        unlessRejected(
+          await submitStep(clock, replica, { command: { kind: 'rules', version: Rules.budget } }),
+        );
     },
   });
   return {

@@ -57,7 +57,7 @@ export class PeerParts {
     isDue: () => this.comparisons.length > 0,
     work: async (pass) => {
       await this.compareAll();
-      if (this.comparisons.length > 0) pass.reason = 'other nodes have not reported their parts yet';
+      if (this.comparisons.length > 0) pass.waitFor('other nodes have not reported their parts yet');
     },
   };
   private comparisons: Comparison[] = [];
