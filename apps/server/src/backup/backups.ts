@@ -17,7 +17,7 @@ import { BackupLink, ENGINE } from '../replication';
 import { Shards } from '../shards/shards';
 import { Resharding } from '../whole-node/resharding';
 import { BackupMetrics } from './backup-metrics';
-import { HistoryGate } from './history-gate';
+import { HistoryGate, UploadsHeld } from './history-gate';
 import { NodeRequests } from './node-requests';
 import { shareOf } from './shares';
 import { addUploadJobs } from './upload-jobs';
@@ -55,7 +55,10 @@ export class Backups implements OnApplicationBootstrap, OnModuleDestroy {
     const failed = (error: unknown, pass?: Pass): void => {
       if (signal.aborted) return;
       metrics.failures.inc();
-      if (pass) pass.tolerate(error);
+      if (error instanceof UploadsHeld) {
+        logger.warn(`no backup was uploaded: ${error.message}`);
+        pass?.waitFor(error.message);
+      } else if (pass) pass.tolerate(error);
       else logger.warn({ err: error }, 'a backup failed; retrying');
     };
     const target = this.openTarget();

@@ -23,6 +23,9 @@ export type HistoryGateOptions = Omit<UploaderOptions, 'history' | 'sinceMs' | '
 /** The other writers that a node waits for: those of an earlier history, of its own checkpoint, and of a diverged group. */
 type Rival = 'earlier' | 'claim' | 'diverged';
 
+/** The node doesn't upload yet, although the target works. */
+export class UploadsHeld extends Error {}
+
 const ANOTHER_WRITER = 'another copy of this cluster uploads to the same backup';
 
 /**
@@ -170,7 +173,7 @@ export class HistoryGate {
     if (activity === 'silent') return;
     this.close();
     if (activity === 'unclear')
-      throw new Error(`waiting for two intervals, to see whether ${ANOTHER_WRITER}`);
+      throw new UploadsHeld(`waiting for two intervals, to see whether ${ANOTHER_WRITER}`);
     this.isStopped = true;
     logger.error(
       { alarm: 'backup_conflict' },

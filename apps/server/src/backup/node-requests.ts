@@ -102,18 +102,18 @@ export class NodeRequests implements BackupPort {
     const { logger, failed } = this.options;
     const { group, index } = save;
     try {
-      if (await this.awaitsUploader(save)) pass.waitFor('another node uploads these entries');
-      else {
-        await this.upload(group, index);
-        save.result = 'saved';
-        return;
+      if (await this.awaitsUploader(save)) {
+        pass.waitFor('another node uploads these entries');
+        return this.saving.startIn(RETRY_MS, save);
       }
+      await this.upload(group, index);
+      save.result = 'saved';
+      return;
     } catch (error) {
       failed(error, pass);
-      save.giveUpMs = Math.min(save.giveUpMs, performance.now() + PATIENCE_MS);
     }
-    const hasFailed = pass.reason === undefined && !pass.isCancelled;
-    if (!hasFailed || performance.now() < save.giveUpMs) return this.saving.startIn(RETRY_MS, save);
+    save.giveUpMs = Math.min(save.giveUpMs, performance.now() + PATIENCE_MS);
+    if (pass.isCancelled || performance.now() < save.giveUpMs) return this.saving.startIn(RETRY_MS, save);
     logger.error(
       { alarm: 'backup_gap', group },
       'log entries must be deleted before they could be uploaded; the backup lacks the moments from its last upload to the next snapshot',
