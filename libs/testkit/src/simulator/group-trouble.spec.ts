@@ -131,3 +131,24 @@ test('a list marks the namespaces of the group, but only those that were asked f
     failures: [{ group: DEFAULT_GROUP, names: [] }],
   });
 });
+
+test('a snapshot that begins while a group is being founded has that group', async () => {
+  const cluster = new QuietCluster(SEED, { logBytes });
+  const isFormed = ({ node }: SimHost): boolean => node?.engine.commandLevel === COMMAND_LEVEL;
+  await cluster.until('formation', () => cluster.up.length === 3 && cluster.up.every(isFormed));
+  const setting = engineOf(cluster.up[0]!).namespaces.set(SMALL, { ...NO_SETTINGS, replicas: 1 });
+  const groupOn = ({ node, member }: SimHost) =>
+    [...node!.directory.groups.values()].find(({ forming, founders }) => forming && founders[0] === member);
+  await cluster.until('the document of the group', () => cluster.up.some(groupOn));
+  const founder = cluster.up.find(groupOn)!;
+  const { group } = groupOn(founder)!;
+  // The replica opens after the other groups have named the snapshot.
+  const open = founder.stores.open.bind(founder.stores);
+  const later = new Promise<void>((resolve) => cluster.run.scheduler.after(300, 'test', resolve));
+  jest.spyOn(founder.stores, 'open').mockImplementationOnce((opened) => later.then(() => open(opened)));
+  const record = await cluster.response(engineOf(founder).snapshots.take('auto'));
+  const stored = (await engineOf(founder).snapshots.manifest()).snapshots.at(-1);
+  expect(record.parts.map((part) => part.group)).toContain(group);
+  expect(stored?.parts.map((part) => part.group)).toContain(group);
+  await cluster.response(setting);
+});

@@ -17,7 +17,8 @@ export class Gathering {
 
   constructor(
     readonly command: SnapshotCommand,
-    readonly held: ReadonlySet<GroupId>,
+    /** It grows if a replica opens during the snapshot, and applies its entry. */
+    readonly held: Set<GroupId>,
     readonly room: Promise<RowsRoom>,
     readonly sinceMs: number,
   ) {

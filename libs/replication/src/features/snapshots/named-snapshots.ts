@@ -152,7 +152,8 @@ export class NamedSnapshots {
   /** Called while the replica's state is exactly as of the entry that names the snapshot. */
   take(replica: Replica, command: SnapshotCommand): void {
     const gathering = this.gatheringOf(command);
-    if (gathering?.awaits(replica.group) !== true) return;
+    if (gathering?.awaits(replica.group) !== true || gathering.isPublishing) return;
+    gathering.held.add(replica.group);
     if (this.options.isDamaged(replica.group)) return this.giveUp(gathering, replica.group);
     const { applied: index, appliedTerm: term, commitSeq } = replica;
     this.write(gathering, replica, { index, term, commitSeq });
