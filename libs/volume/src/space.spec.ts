@@ -5,9 +5,7 @@ import { tmpdir } from 'node:os';
 import { spaceOf, spaceOfSync } from './space';
 
 const testOnLinux = (name: string, run: () => unknown) =>
-  process.platform === 'linux'
-    ? test(name, run as () => void)
-    : test.skip('left out: it needs Linux', () => undefined);
+  process.platform === 'linux' ? test(name, run) : test.skip('left out: it needs Linux', () => undefined);
 const real = fs.statfsSync(tmpdir());
 const stats = { type: real.type, blocks: 1_000, bavail: 10, bsize: 256 * real.bsize } as fs.StatsFs;
 
