@@ -94,9 +94,16 @@ describe('a copy of a data folder', () => {
     await put(original.url, 'later');
     await backedUp([original.url]);
     await original.kill();
-    const failures = () => server.output.split('has stopped its uploads').length;
-    const before = failures();
-    await until('more rounds than the wait for another writer takes', () => failures() > before + 7);
+    const failures = async () => {
+      const metrics = await (await fetch(`${server.adminUrl}/metrics`)).text();
+      return Number(/^backup_failures_total (\d+)$/m.exec(metrics)?.[1]);
+    };
+    const before = await failures();
+    await until(
+      'more rounds than the wait for another writer takes',
+      async () => (await failures()) > before + 7,
+    );
+    expect(server.output).toContain('has stopped its uploads');
     expect([...(await verifiedTimes(server.url)).values()]).toEqual([0, 0]);
     expect(await idsIn('--from', target)).toEqual(['both', 'later', 'original']);
   });
