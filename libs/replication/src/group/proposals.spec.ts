@@ -109,6 +109,21 @@ test('a freeze that was not written blocks no write', async () => {
   expect(logged()).toEqual([FREEZE, PUT]);
 });
 
+test.each<[string, Command]>([
+  ['cancellation', { ...FREEZE, generation: 2, state: 'owned' }],
+  ['repetition', FREEZE],
+  ['handover', { ...FREEZE, state: 'released' }],
+])('a freeze in the log still blocks writes after a %s that was not written', async (_, command) => {
+  const { submit, entries, logged } = newLeader();
+  void submit(FREEZE);
+  const refused = submit(command);
+  entries[1]?.reject(new StateError('overloaded', 'refused'));
+  await expect(refused).rejects.toMatchObject({ code: 'overloaded' });
+  const write = submit(PUT).catch((error: unknown) => error);
+  expect(logged()).toEqual([FREEZE, command]);
+  expect(await write).toMatchObject(MOVED);
+});
+
 test('a leader that has not applied all earlier entries only accepts snapshots', async () => {
   const { submit, replica, logged } = newLeader();
   replica.isReadyLeader = false;

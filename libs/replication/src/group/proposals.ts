@@ -44,6 +44,11 @@ export interface Stage {
   admit(proposal: Proposal, next: NextStage): Promise<CommandOutcome> | undefined;
 }
 
+/** One proposal. Two of them can have the same generation. */
+interface Leaving {
+  readonly generation: number;
+}
+
 export interface ProposalsOptions {
   readonly replica: {
     readonly group: GroupId;
@@ -74,8 +79,8 @@ export interface ProposalsOptions {
  */
 export class Proposals {
   private readonly firstStage: NextStage;
-  /** By namespace, the generation of the last freeze or handover that this leader has proposed in `leavingTerm`. */
-  private readonly leavingInTerm = new Map<string, number>();
+  /** By namespace, the freezes and handovers that this leader has proposed in `leavingTerm`, and not applied yet. */
+  private readonly leavingInTerm = new Map<string, readonly Leaving[]>();
   private leavingTerm = 0 as Term;
 
   constructor(private readonly options: ProposalsOptions) {
@@ -120,7 +125,7 @@ export class Proposals {
   }
 
   /** Changes that were proposed in an earlier term are in the next leader's log, or lost. */
-  private get leaving(): Map<string, number> {
+  private get leaving(): Map<string, readonly Leaving[]> {
     const { term } = this.options.replica;
     if (term !== this.leavingTerm) this.leavingInTerm.clear();
     this.leavingTerm = term;
@@ -193,22 +198,26 @@ export class Proposals {
     bytes: Uint8Array,
     deadlineMs: number,
   ): Promise<CommandOutcome> {
-    if (state !== 'owned') this.leaving.set(ns, Math.max(generation, this.leaving.get(ns) ?? 0));
+    const own: Leaving = { generation };
+    if (state !== 'owned') this.leaving.set(ns, [...(this.leaving.get(ns) ?? []), own]);
     try {
       const outcome = await this.options.append(bytes, deadlineMs);
-      this.settle(ns, generation);
+      // A change of this generation was applied or rejected, so older ones no longer matter.
+      this.keepLeaving(subjectOfRow(ns), (other) => other.generation > generation);
       return outcome;
     } catch (error) {
-      // After a timeout the change may still be committed, and a write that is accepted now would follow it.
-      if (!(error instanceof StateError && error.code === 'timeout')) this.settle(ns, generation);
+      // After a timeout the change may still be committed, and a write that is accepted now would follow it. After any other
+      // error only this change is not in the log: an earlier freeze still is.
+      if (!(error instanceof StateError && error.code === 'timeout'))
+        this.keepLeaving(ns, (other) => other !== own);
       throw error;
     }
   }
 
-  /** A change of this generation was applied or rejected, so older ones no longer matter. */
-  private settle(ns: string, generation: number): void {
-    const name = subjectOfRow(ns);
-    if ((this.leaving.get(name) ?? generation) <= generation) this.leaving.delete(name);
+  private keepLeaving(name: string, isKept: (leaving: Leaving) => boolean): void {
+    const kept = this.leaving.get(name)?.filter(isKept) ?? [];
+    if (kept.length > 0) this.leaving.set(name, kept);
+    else this.leaving.delete(name);
   }
 }
 
