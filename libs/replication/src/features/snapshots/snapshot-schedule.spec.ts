@@ -188,6 +188,15 @@ test('a snapshot that has completed an erasure does not delay the next one', asy
   expect(scheduled.taken).toBe(3);
 });
 
+test('a snapshot for the log does not delay one that an erasure needs', async () => {
+  const scheduled = new Scheduled(0);
+  scheduled.outgrown = 3;
+  await scheduled.pass(STEP_MS);
+  scheduled.isAwaited = true;
+  await scheduled.pass(STEP_MS);
+  expect(scheduled.taken).toBe(2);
+});
+
 test('none is taken for an erasure if another node is responsible', async () => {
   const scheduled = new Scheduled(0);
   scheduled.isResponsible = false;

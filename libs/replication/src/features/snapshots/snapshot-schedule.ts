@@ -94,7 +94,7 @@ export class SnapshotSchedule {
     });
     const scheduled = jobs.add({
       name: 'snapshot_schedule',
-      isDue: (): boolean => !forDisk.isRunning() && clock.monotonicMs() >= this.notBeforeMs,
+      isDue: (): boolean => !forDisk.isRunning(),
       work: () => this.takeIfDue(),
       retryMs: AGAIN_MS,
     });
@@ -102,8 +102,11 @@ export class SnapshotSchedule {
 
   private async takeIfDue(): Promise<void> {
     const { clock, take } = this.options;
-    const isForLog = this.isDueToLog();
+    // An erasure has a pause of its own.
+    const isPausing = clock.monotonicMs() < this.notBeforeMs;
+    const isForLog = !isPausing && this.isDueToLog();
     const isForErasure = !isForLog && (await this.isDueToErasure());
+    if (isPausing && !isForErasure) return;
     if (!isForLog && !isForErasure && !this.isDueByTime()) return this.makeUp();
     const purges = this.options.purges();
     await take(isForErasure ? 'base' : 'auto');
