@@ -22,3 +22,10 @@ test('splits an object into the texts of its members, and joins them again', () 
 test.each(['1', '"a"', 'null', '[{"a":1}]', '{}'])('finds no members in %s', (json) => {
   expect(fieldsAt(encodeUtf8(json)).size).toBe(0);
 });
+
+test.each(['{"a', '{"a":"b', '{"a":["b\\"]}', '{"a":"b\\'])(
+  'refuses the unterminated string of %s',
+  (json) => {
+    expect(() => fieldsAt(encodeUtf8(json))).toThrow('stored body is not valid JSON');
+  },
+);

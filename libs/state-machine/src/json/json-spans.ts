@@ -85,7 +85,9 @@ export function* members(json: Uint8Array, open: number): Iterable<{ key: JsonSp
 /** Returns the position after the string whose opening quote is at `start`. */
 export function stringEnd(json: Uint8Array, start: number): number {
   let at = start + 1;
-  while (json[at] !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1;
+  // This is the hottest loop of a query. A comparison with the length in it takes half as long again.
+  while ((json[at] ?? QUOTE) !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1;
+  if (json[at] === undefined) throw new Error('stored body is not valid JSON');
   return at + 1;
 }
 
