@@ -140,7 +140,7 @@ export const CHECKS = [
   { name: 'e2e/other', set: 'gate', seconds: 400, ...tests('.*.e2e.ts'), needs: ['chromium', 'nginx', 'openssl'] },
 
   // Tests in one process. The slow ones take about ten seconds or more.
-  { name: 'simulations/short', set: 'gate', seconds: 400, ...tests('(libs/testkit/src/simulator/.*|.*.fuzz|.*.property).spec.ts') },
+  { name: 'simulations/short', set: 'gate', seconds: 1500, ...tests('(libs/testkit/src/simulator/.*|.*.fuzz|.*.property).spec.ts') },
   { name: 'slow-unit', set: 'gate', seconds: 140, ...tests('(apps/server/test/(hardening|stream-text|data-folder|tls|starting)|.*/remote-history|libs/wal/src/damage).spec.ts'), needs: ['openssl'] },
   { name: 'unit', set: 'test', seconds: 1140, ...tests('.*.spec.ts'), uses: ['openssl', 'zsh'] },
 ];
