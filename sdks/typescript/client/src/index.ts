@@ -114,7 +114,7 @@ export type {
   SendOptions,
   WaitOptions,
 } from './runs/runs.js';
-export type { ServeOptions } from './runs/turn.js';
+export type { ServeOptions } from './runs/worker/turn.js';
 export { getFile, putFile, type PutFileOptions } from './streams/files.js';
 export type { StreamReader, StreamReadOptions } from './streams/reader.js';
 export type {

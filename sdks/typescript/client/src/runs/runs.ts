@@ -4,7 +4,7 @@ import type { ClientParts, Namespace } from '../namespace.js';
 import { Pages } from '../pages.js';
 import type { CallOptions } from '../request-options.js';
 import type { ChildOptions, RunHandler, RunHandlers } from './context.js';
-import { type PendingRun, type RunJson, runOf, RunRoutes } from './routes.js';
+import { type PendingRun, type RunJson, runOf, RunRoutes } from './protocol/routes.js';
 import {
   checkedDelay,
   checkedName,
@@ -15,8 +15,8 @@ import {
   type RunStatus,
   STATUSES,
 } from './run.js';
-import type { ServeOptions } from './turn.js';
-import { Worker } from './worker.js';
+import type { ServeOptions } from './worker/turn.js';
+import { Worker } from './worker/worker.js';
 
 /** Options of `client.runs`. */
 export interface RunsOptions {

@@ -17,9 +17,9 @@ from .._concurrency.write_order import turn_of
 from .._transport import AsyncTransport, Transport
 from ..errors import MAX_SECONDS, ConfigurationError
 from ..options import ChildOptions, ServeOptions
-from ._routes import Routes, needs_namespace
+from ._protocol.routes import Routes, needs_namespace
 from ._run import Run, RunEvent, RunStatus, checked_name, child_fields, seconds_from_now
-from ._worker import Worker
+from ._worker.worker import Worker
 from .context import AsyncRunContext, RunContext
 
 _IfBusy = Literal["queue", "reject", "interrupt"]

@@ -15,12 +15,12 @@ from .._concurrency.runtimes import complete
 from ..errors import ConfigurationError, RunInterrupted
 from ..lease import AsyncLease, Lease
 from ..options import ChildOptions
-from ._attempt import Attempt
+from ._attempt.attempt import Attempt
+from ._attempt.calls.race import Competitor, race
+from ._attempt.calls.step import Step
 from ._fallbacks.coroutine_methods import coroutine_function, is_submitted
 from ._jobs import Flag
-from ._race import Competitor, race
 from ._run import RunAnswer, RunEvent, RunTask, checked_name, child_fields, seconds_from_now, valid_output
-from ._step import Step
 
 _Result = Coroutine[Any, Any, Any]
 _Work = Callable[[bool], Coroutine[Any, Any, Any]]
