@@ -94,6 +94,8 @@ export {
   type RunHandler,
   type RunHandlers,
   type RunTask,
+  type StepRetry,
+  type WorkerRunContext,
 } from './runs/context.js';
 export {
   type OutputEvent,
@@ -108,6 +110,7 @@ export {
 export type {
   EventsOptions,
   ListRunsOptions,
+  RetryRunOptions,
   RunPool,
   Runs,
   RunsOptions,

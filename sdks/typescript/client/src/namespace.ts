@@ -519,7 +519,7 @@ export class Namespace<Body = unknown> {
       const send = (): Promise<LeaseRecord> => requests.renew(lease, ttl, limits);
       return limit ? limit.run(send, limits.attemptMs) : send();
     };
-    return new Lease(record, { ...requests, renew }, ttlSeconds, sinceMs);
+    return new Lease(record, { ...requests, renew }, ttlSeconds, sinceMs, requestedMs);
   }
 
   /**

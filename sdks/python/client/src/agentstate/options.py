@@ -6,7 +6,7 @@ import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Literal, Protocol, TypeVar, Union
 from urllib.parse import urlsplit
 
@@ -210,6 +210,23 @@ class WorkOptions(TypedDict, total=False):
     """Receives the errors of handlers and requests, with their tasks. Default: logs those of tasks."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class StepRetry:
+    """Calls the function of ``once`` again after an error, with the same key, before the handler sees that error.
+
+    If the handler doesn't catch the last error, the run fails.
+    """
+
+    attempts: int = 5
+    """The number of calls, including the first one: 1 to 1,000."""
+    delay_seconds: float | timedelta = 1
+    """The delay before the second call. It doubles with each further one."""
+    max_delay_seconds: float | timedelta | None = None
+    """The limit of that doubling. Default: 60, or ``delay_seconds`` if that is higher."""
+    when: Callable[[Any], bool | float | timedelta | None] | None = None
+    """Returns whether an error is worth another call, or the seconds to wait for it. Default: all errors are."""
+
+
 class ChildOptions(TypedDict, total=False):
     """Options of ``call``, which ``send`` has too."""
 
@@ -217,7 +234,7 @@ class ChildOptions(TypedDict, total=False):
     """Only workers of this agent serve the run. Default: workers without an agent."""
     metadata: Any
     """A JSON value for the application."""
-    timeout_seconds: float | None
+    timeout_seconds: float | timedelta | None
     """The run fails after this much time as ``running``. Default: no limit."""
 
 
@@ -241,6 +258,12 @@ class ServeOptions(TypedDict, total=False):
     """The number of failed attempts without progress after which a run fails. Default 5."""
     retry_delay: float
     """Seconds before the first retry after an error. The delay doubles with each retry, up to 5 minutes. Default 1."""
+    retry: StepRetry | None
+    """The retry policy of the effects that have none of their own. Default: none."""
+    version: str | None
+    """Names the deployed code, and turns on two strict rules: a replay starts no new effect before it has reached those
+    that this version has stored, and only a ``TimeoutError`` keeps a wait open. Default: ``AGENTSTATE_WORKER_VERSION``.
+    """
     owner: str
     """The name of the worker. Default: the name of the host and the process id."""
     on_error: Callable[[BaseException, Union[str, None]], None]

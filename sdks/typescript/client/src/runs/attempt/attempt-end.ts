@@ -8,18 +8,33 @@ import { causesOf, isErrorOf, traceOf } from '../stored-errors.js';
 /** Another attempt would get these errors again. */
 const FINAL_ERRORS = [RunFailed, ChildRunError, QuestionTimeoutError];
 
-/** `isUnstorable`: the error is the refusal of a value that is too large or not JSON. */
-export function endAfter(error: unknown, isUnstorable: boolean): AttemptEnd {
+/** The reason for which another attempt is in vain, besides the class of the error. */
+export type Obstacle =
+  /** The error is the refusal of a value that is too large or not JSON. */
+  | { readonly type: 'unstorable' }
+  /** The retry policy of a step has given up, or the handler has continued after its error. */
+  | { readonly type: 'given up' | 'stored'; readonly step: string };
+
+function explanationOf(obstacle: Obstacle): string {
+  if (obstacle.type === 'unstorable') return STORE_A_FILE;
+  const step = JSON.stringify(obstacle.step);
+  return obstacle.type === 'given up'
+    ? `The retry policy of step ${step} has given up.`
+    : `The handler has continued after the error of step ${step}, so another attempt would get that error again. To call a step again first, give it the option retry.`;
+}
+
+export function endAfter(error: unknown, obstacle: Obstacle | undefined): AttemptEnd {
   const causes = causesOf(error);
   // A full namespace would refuse the same write again, after its work was repeated.
   const isFull = causes.some(isOverQuota);
-  const text = `${traceOf(error) || 'an error without a message'}${isUnstorable && !isFull ? `\n${STORE_A_FILE}` : ''}`;
   const later = causes.find((cause) => isErrorOf(cause, RetryLater)) as RetryLater | undefined;
   // A handler can wrap the error of a child or a timeout to request a retry.
   const isFinal =
     causes.some((cause) => isErrorOf(cause, RunFailed)) ||
     FINAL_ERRORS.some((kind) => isErrorOf(error, kind));
-  if (isUnstorable || isFull || (isFinal && later !== causes[0])) return { type: 'fail', error: text };
+  const isExplained = obstacle && !isFull && (!isFinal || obstacle.type === 'unstorable');
+  const text = `${traceOf(error) || 'an error without a message'}${isExplained ? `\n${explanationOf(obstacle)}` : ''}`;
+  if (obstacle || isFull || (isFinal && later !== causes[0])) return { type: 'fail', error: text };
   return { type: 'retry', error: text, delay_seconds: later?.seconds };
 }
 

@@ -1,16 +1,19 @@
 // One call of a handler: its parts, its context, and the end that its outcome leads to.
-import { ChildRunError, RunInterrupted } from '../../errors.js';
+import { ChildRunError, ConfigurationError } from '../../errors.js';
 import { jsonBytes } from '../../streams/content.js';
 import { textOf } from '../../work.js';
-import { endAfter, isPossibleTimeout, isTimeoutError, replayError } from './attempt-end.js';
-import type { EmitOptions, RunContext } from '../context.js';
+import { endAfter, isPossibleTimeout, isTimeoutError, type Obstacle, replayError } from './attempt-end.js';
+import type { EmitOptions, StepRetry, WorkerRunContext } from '../context.js';
 import { Driver, type DriverSettings, type OuterAction } from './driver.js';
 import { Effects } from './calls/effects.js';
 import { OvertakenResults } from '../fallbacks/overtaken-results.js';
-import { Journal } from './journal.js';
+import { EarlierSteps } from './calls/earlier-steps.js';
+import { verdictOn } from './causes.js';
+import { isInterruption, UnreadErrors } from './unread-errors.js';
+import { Journal, placeOf } from './journal.js';
 import { type AttemptEnd, isRefusedContent, type Outbox, Reports } from '../protocol/outbox.js';
 import { Output } from './output/output.js';
-import type { AttemptParts } from './parts.js';
+import type { AttemptLog, AttemptParts } from './parts.js';
 import { Races } from './calls/races.js';
 import type { Closing } from '../replay/messages.js';
 import type { ClaimedRun, JournalPage, Outcomes } from '../protocol/routes.js';
@@ -29,6 +32,8 @@ export interface WorkerParts extends DriverSettings {
   readonly slots: Slots;
   /** Set in a pool. */
   readonly pattern: string | undefined;
+  readonly version: string | undefined;
+  readonly retry: StepRetry | undefined;
   /** Starts the watch of outcomes. A worker whose handlers never wait needs none. */
   readonly listen: () => void;
   /** Resolves when a stopping worker has no claim left that could take a run back. */
@@ -37,11 +42,17 @@ export interface WorkerParts extends DriverSettings {
 
 /** A loop that catches every error would spin after its interruption. After so many calls, it gets no response. */
 const LATE_CALLS = 1_000;
+const CAUSES_NAME = 'agentstate.causes';
+/** An idle suspect is suspended after this time. It can then kill no worker, and makes room for the next suspect. */
+const SUSPECT_STAY_MS = 5_000;
 
 export class Attempt {
   readonly driver: Driver;
   outcome: Outcome = { output: null };
+  readonly unread: UnreadErrors;
+  private hasFinished = false;
   private readonly parts: AttemptParts;
+  private readonly earlier: EarlierSteps;
   private readonly effects: Effects;
   private readonly waits: Waits;
   private readonly stay: Stay;
@@ -55,20 +66,34 @@ export class Attempt {
   constructor(
     claimed: ClaimedRun,
     private readonly worker: WorkerParts,
-    warn: (text: string) => void,
+    log: AttemptLog,
   ) {
-    const suspendAfterMs = claimed.listener === undefined ? 0 : worker.suspendAfterMs;
+    const stayMs = Math.min(worker.suspendAfterMs, claimed.suspect ? SUSPECT_STAY_MS : Infinity);
+    const suspendAfterMs = claimed.listener === undefined ? 0 : stayMs;
     const driver = new Driver(claimed, { suspendAfterMs, drainMs: worker.drainMs }, (action) =>
       this.perform(action),
     );
     const reports = new Reports(worker.outbox, claimed, (reason) => driver.interrupt(reason));
     const overtaken = new OvertakenResults();
-    const journal = new Journal(claimed, reports, (place) => overtaken.reach(place));
+    const journal = new Journal(
+      claimed,
+      reports,
+      (place) => overtaken.reach(place),
+      () => worker.slots.acquit(claimed),
+    );
     this.driver = driver;
-    this.parts = { claimed, driver, journal, output: new Output(reports), reports, warn };
-    this.effects = new Effects(this.parts, overtaken, () => this.stay.publishQuestions());
-    this.races = new Races(driver);
-    this.waits = new Waits(this.parts);
+    this.parts = { claimed, driver, journal, output: new Output(reports), reports, ...log };
+    this.unread = new UnreadErrors(this.parts);
+    this.earlier = new EarlierSteps(this.parts, worker.version);
+    this.effects = new Effects(this.parts, {
+      overtaken,
+      earlier: this.earlier,
+      retry: worker.retry,
+      beforeEffect: () => this.stay.publishQuestions(),
+      sleep: (name, seconds) => this.sleep(name, seconds),
+    });
+    this.races = new Races(driver, this.unread.report);
+    this.waits = new Waits(this.parts, this.earlier);
     this.stay = new Stay(this.parts, this.waits, worker.slots);
   }
 
@@ -83,6 +108,7 @@ export class Attempt {
     }
     output.begin(claimed, journal.notes);
     driver.begin(journal.orderNotes);
+    this.earlier.begin();
     this.effects.begin();
     this.waits.begin();
     for (const outcomes of this.earlyOutcomes.splice(0)) this.receive(outcomes);
@@ -94,7 +120,7 @@ export class Attempt {
   }
 
   /** Its methods work without `this`, so that a handler can destructure it. */
-  context(): RunContext {
+  context(): WorkerRunContext {
     const { claimed, driver, reports, output, journal } = this.parts;
     const { effects, waits, races } = this;
     const { run } = claimed;
@@ -134,14 +160,21 @@ export class Attempt {
           true,
         ),
       flush: () => this.watched(this.committed(reports.flush()), true),
-      once: (name, call, options) =>
-        races.admit(this.watched(this.whileOpen(() => effects.once(name, call, options)))) as Promise<never>,
+      once: (name, call, options) => {
+        const result = this.whileOpen(() => effects.once(name, call, options));
+        return races.admit(this.unread.watch(placeOf('once', name), result)) as Promise<never>;
+      },
       ask: (name, data, options) =>
-        this.wait((id) => waits.ask(id, name, data ?? null, options)) as Promise<never>,
+        this.wait(placeOf('question', name), (id) =>
+          waits.ask(id, name, data ?? null, options),
+        ) as Promise<never>,
       answerOf: (name) => waits.answerOf(name),
-      sleep: (name, seconds) => this.wait((id) => waits.sleep(id, name, seconds)),
+      sleep: (name, seconds) => this.sleep(name, seconds),
       call: (name, input, options) =>
-        this.wait((id) => waits.call(id, name, input ?? null, options)) as Promise<never>,
+        this.wait(placeOf('child', name), (id) =>
+          waits.call(id, name, input ?? null, options),
+        ) as Promise<never>,
+      spawn: (branch) => this.spawn(branch),
       race: (branches) =>
         races.admitBranch((inBranch) =>
           this.watched(this.whileOpen(() => inBranch(() => races.race(branches)))),
@@ -164,18 +197,25 @@ export class Attempt {
     };
   }
 
-  /** The handler has returned or thrown. */
-  finish(outcome: Outcome): void {
+  /** The handler has returned or thrown. The error of a branch of `spawn` stands for that of the handler. */
+  finish(outcome: Outcome, { isOfBranch = false } = {}): void {
     const { driver } = this;
-    if (driver.isClosed) return;
+    // The abort of an interrupted attempt causes errors of its own.
+    const isLate = !driver.reason && (this.hasFinished || (isOfBranch && driver.isClosed));
+    if (isLate && 'error' in outcome) return this.unread.report(outcome.error);
+    if (driver.isClosed || this.hasFinished) return;
+    // An adapter leaves between two steps when its worker stops, and a branch can be inside one that has lost a race.
+    if ('error' in outcome && (driver.isEnding || isOfBranch) && isInterruption(outcome.error)) return;
     this.outcome = outcome;
+    this.hasFinished = true;
     if ('output' in outcome) return driver.send({ type: 'end' });
-    // An adapter leaves between two steps when its worker stops.
-    if (driver.isEnding && causesOf(outcome.error).some((cause) => isErrorOf(cause, RunInterrupted))) return;
-    const mayBeTimeout = isPossibleTimeout(outcome.error, this.failure(outcome.error, false));
+    const { error } = outcome;
+    const isTimeout = isTimeoutError(error);
+    const isAllowed = !isOfBranch && (isTimeout || this.worker.version === undefined);
+    const mayBeTimeout = isAllowed && isPossibleTimeout(error, endAfter(error, this.refusalBehind(error)));
     // No timer fires in reaction to an outcome, so such a timeout was thrown before that call.
-    const cleanupFrom = driver.reactsToOutcome && isTimeoutError(outcome.error) ? 0 : undefined;
-    driver.send({ type: 'end', causes: this.effects.callsBehind(outcome.error), mayBeTimeout, cleanupFrom });
+    const cleanupFrom = driver.reactsToOutcome && isTimeout ? 0 : undefined;
+    driver.send({ type: 'end', causes: this.effects.errors.idsBehind(error), mayBeTimeout, cleanupFrom });
   }
 
   /** Returns the end of a closed attempt, or its error. */
@@ -207,9 +247,18 @@ export class Attempt {
     }
   }
 
-  /** `isRefused`: the error is that of the handler's result. */
+  /** Returns the report for the error of a closed attempt. `isRefused`: the error is that of the handler's result. */
   failure(error: unknown, isRefused: boolean): AttemptEnd {
-    return endAfter(error, isRefused || causesOf(error).some((cause) => this.refusals.has(cause)));
+    const { claimed, journal } = this.parts;
+    if (isRefused) return endAfter(error, { type: 'unstorable' });
+    const { obstacle, causes: calls } = verdictOn(
+      error,
+      this.effects.errors.callsBehind(error),
+      this.waits.errors,
+    );
+    const { id: run, attempts: attempt } = claimed.run;
+    if (calls.length > 0) journal.setRecord(CAUSES_NAME, 'causes', { causes: { run, attempt, calls } });
+    return endAfter(error, this.refusalBehind(error) ?? obstacle);
   }
 
   async report(end: AttemptEnd): Promise<void> {
@@ -229,9 +278,9 @@ export class Attempt {
       case 'note':
         return this.parts.journal.addNote(action.note);
       case 'keep':
-        return this.effects.keepError(action.id, action.isTentative);
+        return this.effects.errors.keep(action.id, action.isTentative);
       case 'drop':
-        return this.effects.dropError(action.id);
+        return this.effects.errors.drop(action.id);
       case 'abort':
         return this.waits.close(action.id);
       case 'publish':
@@ -242,6 +291,25 @@ export class Attempt {
           this.driver.fail(error as Error);
         });
     }
+  }
+
+  private refusalBehind(error: unknown): Obstacle | undefined {
+    return causesOf(error).some((cause) => this.refusals.has(cause)) ? { type: 'unstorable' } : undefined;
+  }
+
+  private spawn(work: () => unknown): void {
+    const { driver } = this;
+    if (typeof work !== 'function')
+      throw new ConfigurationError('spawn needs a function; pass it without calling it');
+    if (driver.isClosed) return;
+    const branch = { waits: new Set<number>(), hasLost: false };
+    driver.scopes
+      .within({ branch }, work)
+      .catch((error: unknown) => this.finish({ error }, { isOfBranch: true }));
+  }
+
+  private sleep(name: string, seconds: number): Promise<void> {
+    return this.wait(placeOf('sleep', name), (id) => this.waits.sleep(id, name, seconds));
   }
 
   private async emit(data: unknown, { step, wait = true }: EmitOptions = {}): Promise<void> {
@@ -268,14 +336,15 @@ export class Attempt {
     await commit.finally(() => driver.send({ type: 'finish', id }));
   }
 
-  private wait<Result>(work: (id: number) => Promise<Result>): Promise<Result> {
+  private wait<Result>(place: string, work: (id: number) => Promise<Result>): Promise<Result> {
     const { claimed, driver } = this.parts;
     const id = driver.nextId();
     if (claimed.listener !== undefined) this.worker.listen();
     const onEnd = driver.adapter.onWait?.();
     const waiting = this.whileOpen(() => work(id));
     if (onEnd) waiting.then(() => onEnd(), onEnd).catch((error: unknown) => driver.fail(error as Error));
-    return this.races.admit(this.watched(waiting, true), [id], () => this.wait(work));
+    waiting.catch((error: unknown) => this.noteRefusal(error));
+    return this.races.admit(this.unread.watch(place, waiting), [id], () => this.wait(place, work));
   }
 
   private async whileOpen<Result>(work: () => Promise<Result>): Promise<Result> {
@@ -290,11 +359,15 @@ export class Attempt {
     const { driver, reports } = this.parts;
     const result: Promise<Result> = call.catch((error: unknown) => {
       if (driver.isEnding || driver.hasOpenCalls || reports.hasGap) result.catch(() => undefined);
-      const isNoJson = (): boolean => !isErrorOf(error, ChildRunError) && textOf(error).includes('JSON');
-      if (storesValue && (isRefusedContent(error) || isNoJson())) this.refusals.add(error);
+      if (storesValue) this.noteRefusal(error);
       throw error;
     });
     return result;
+  }
+
+  private noteRefusal(error: unknown): void {
+    const isNoJson = (): boolean => !isErrorOf(error, ChildRunError) && textOf(error).includes('JSON');
+    if (isRefusedContent(error) || isNoJson()) this.refusals.add(error);
   }
 
   /** The steps behind a framework's checkpoint count as reached. */

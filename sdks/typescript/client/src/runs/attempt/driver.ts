@@ -1,7 +1,7 @@
 // Connects the replay machine to the promises of a handler: its calls become events, and the actions settle them.
 import { RunInterrupted } from '../../errors.js';
 import type { RunAdapter } from '../context.js';
-import { ignoreIfUnhandled } from '../fallbacks/unhandled-interruptions.js';
+import { ignoreIfUnhandled } from '../fallbacks/unhandled-rejections.js';
 import { ReplayMachine } from '../replay/machine.js';
 import {
   type CallEvent,
@@ -98,6 +98,10 @@ export class Driver {
     return this.pending.size > 0;
   }
 
+  get elapsedMs(): number {
+    return Math.round(performance.now() - this.startMs);
+  }
+
   /** The lane of the caller, and the task of a framework to which it belongs. */
   get position(): Pick<CallEvent, 'lane' | 'rule'> & { readonly task: string | undefined } {
     const task = this.adapter.taskOf?.();
@@ -122,7 +126,7 @@ export class Driver {
   send(event: ReplayEvent): void {
     const { machine } = this;
     if (!machine || this.isClosed) return;
-    const actions = machine.step(event, Math.round(performance.now() - this.startMs));
+    const actions = machine.step(event, this.elapsedMs);
     if (machine.isEnding)
       this.drainTimer ??= timerFor(this.settings.drainMs, () => this.send({ type: 'deadline' }));
     for (const action of actions) this.perform(action);

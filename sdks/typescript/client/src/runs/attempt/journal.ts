@@ -1,7 +1,7 @@
 // The results and notes of a run's earlier attempts, how far this attempt has replayed them, and its own notes.
 import type { Reports } from '../protocol/outbox.js';
 import type { CallKind, Note } from '../replay/messages.js';
-import type { ClaimedRun, StoredNote, StoredResult } from '../protocol/routes.js';
+import type { ClaimedRun, ReplayHints, StoredNote, StoredResult } from '../protocol/routes.js';
 import type { Effect } from './scopes.js';
 
 /** Names a result or a wait. Names have no line breaks. */
@@ -23,6 +23,7 @@ export class Journal {
   private readonly unreachedWaits: Set<string>;
   /** The stored notes, by the number of their result. */
   private readonly pages: (readonly StoredNote[])[] = [];
+  private loadedPages = 0;
   private readonly unsavedNotes: StoredNote[] = [];
   private readonly unsavedErrors = new Map<string, StoredResult>();
   private saving: Promise<unknown> = Promise.resolve();
@@ -34,11 +35,12 @@ export class Journal {
     claimed: ClaimedRun,
     private readonly reports: Reports,
     private readonly onReach: (place: string) => void,
+    private readonly onProgress: () => void,
   ) {
     const waits = claimed.run.waits_for.filter(({ type }) => ['question', 'sleep', 'child'].includes(type));
     this.unreachedWaits = new Set(waits.map(({ type, name }) => placeOf(type as CallKind, name ?? '')));
     // The first attempt has no failure to forgive.
-    this.hasReportedProgress = claimed.run.attempts === 1;
+    this.hasReportedProgress = claimed.run.attempts === 1 && !claimed.suspect;
     for (const { id } of claimed.run.answers) this.unreached.add(placeOf('question', id));
   }
 
@@ -55,6 +57,10 @@ export class Journal {
     return this.pages.flat();
   }
 
+  notesOf<Type extends StoredNote['type']>(type: Type): readonly (StoredNote & { readonly type: Type })[] {
+    return this.notes.filter((note): note is StoredNote & { readonly type: Type } => note.type === type);
+  }
+
   get orderNotes(): readonly Note[] {
     return this.notes.filter((note) => 'call' in note);
   }
@@ -67,14 +73,26 @@ export class Journal {
     });
   }
 
+  /** Returns the lane of each call at a place whose outcome an earlier attempt has noted. */
+  earlierOutcomes(place: string): readonly string[] {
+    const lanes = new Map<string, string>();
+    for (const note of this.pages.slice(0, this.loadedPages).flat()) {
+      if (!('call' in note) || note.call.split('\n')[0] !== place) continue;
+      if (note.type === 'outcome') lanes.set(`${note.lane}\n${note.call}`, note.lane);
+      else if (note.type === 'revoke') lanes.delete(`${note.lane}\n${note.call}`);
+    }
+    return [...lanes.values()];
+  }
+
   load(result: StoredResult): void {
     if (result.replay?.notes) {
       this.pages[Number(result.call?.split('.')[1])] = result.replay.notes;
+      this.loadedPages = this.pages.length;
       return;
     }
     const place = placeOfResult(result);
     this.results.set(place, result);
-    if (result.kind === 'error') return;
+    if (result.kind === 'error' || result.discarded) return;
     this.unreached.add(place);
     if ((result.order ?? 0) >= this.latest.order) this.latest = { order: result.order ?? 0, place };
   }
@@ -96,6 +114,11 @@ export class Journal {
     const place = placeOf('error', error.name, error.call);
     if ('value' in error || this.results.has(place)) this.unsavedErrors.set(place, error);
     else this.unsavedErrors.delete(place);
+  }
+
+  /** Replaces a record of the worker. It has the form of an error without a value, which older workers ignore. */
+  setRecord(name: string, call: 'tries' | 'causes', replay: ReplayHints): void {
+    this.unsavedErrors.set(placeOf('error', name, call), { name, call, replay });
   }
 
   /** Stores the errors and notes so far. Nothing that depends on them may leave the worker earlier. */
@@ -123,6 +146,7 @@ export class Journal {
     if (this.hasReportedProgress) return;
     this.hasReportedProgress = true;
     this.reports.progress();
+    this.onProgress();
   }
 
   /** A handler that names its steps differently in each attempt doesn't progress, or it would be retried indefinitely. */

@@ -9,7 +9,7 @@ export interface Effect {
   /** Identifies the call among all calls of the run. */
   readonly path: string;
   /** A stored event keeps its offset, but a new one moves if the server refuses an earlier one. */
-  readonly output: (RunEvent | OffsetRange)[];
+  output: (RunEvent | OffsetRange)[];
   /** The results and waits that it has reached. */
   readonly nested: Set<string>;
 }
@@ -40,6 +40,13 @@ export class Scopes {
 
   get effects(): readonly Effect[] {
     return this.current.flatMap(({ effect }) => effect ?? []);
+  }
+
+  /** Without `AsyncLocalStorage`, any running function may enclose the caller. */
+  get possibleEffects(): readonly Effect[] {
+    return asyncStorage(SCOPES)
+      ? this.effects
+      : [...this.running.keys()].flatMap(({ effect }) => effect ?? []);
   }
 
   get hasRunningEffect(): boolean {

@@ -56,6 +56,8 @@ export interface StoredResult {
   /** Absent until the function has returned, and if an error no longer counts. */
   readonly value?: unknown;
   readonly replay?: ReplayHints | undefined;
+  /** A retry has discarded the result, and left only the mark that the function has started. */
+  readonly discarded?: true;
 }
 
 /** The field `replay` of a result; see sdks/runs/FORMAT.md. */
@@ -72,9 +74,38 @@ export interface ReplayHints {
   /** The step is within a function of `once`. */
   readonly inner?: true;
   readonly tentative?: boolean;
-  /** The task of a framework that has got the error. */
+  /** The task of a framework that has made the call. */
   readonly task?: string | undefined;
+  /** The `version` of the worker, the time of the call within its attempt, and the names of the enclosing effects. */
+  readonly version?: string;
+  readonly called_ms?: number;
+  readonly within?: readonly string[] | undefined;
+  /** The paths of the bytes in the value. */
+  readonly bytes?: readonly (readonly (string | number)[])[] | undefined;
+  /** A retry policy has given up on this error. */
+  readonly given_up?: true | undefined;
+  /** Each of these is the only hint of a record without a value. */
   readonly notes?: readonly StoredNote[];
+  readonly tries?: StoredTries;
+  readonly causes?: { readonly run: string; readonly attempt: number; readonly calls: readonly Cause[] };
+}
+
+/** The failed tries of the effects with one name. */
+export interface StoredTries {
+  readonly failed: number;
+  /** The run and the number of the call that has failed last, and the value of `failed` before its first try. */
+  readonly run: string;
+  readonly call: string;
+  readonly before: number;
+  /** The delay of its next try, and the places that its tries have reached. */
+  readonly seconds: number;
+  readonly nested: readonly string[];
+}
+
+/** A call whose stored error has ended an attempt. */
+export interface Cause {
+  readonly kind: 'once' | 'child' | 'question';
+  readonly name: string;
 }
 
 export interface StepDuration {
@@ -95,7 +126,13 @@ export type StoredNote =
       readonly round: number;
     }
   /** The output after this offset may come from parallel branches. */
-  | { readonly type: 'output'; readonly offset: number };
+  | { readonly type: 'output'; readonly offset: number }
+  /** The function that has stored the error at this place was called again, which has voided this output. */
+  | { readonly type: 'discard'; readonly place: string; readonly output: readonly OffsetRange[] }
+  /** A child was sent with an input that has this digest. */
+  | ({ readonly type: 'child'; readonly name: string; readonly input: string } & ReplayHints)
+  /** The worker has reported the error of this call, which the handler didn't read. */
+  | { readonly type: 'unread'; readonly place: string };
 
 /** Questions and results among which waits may have their outcomes. */
 export interface Outcomes {
@@ -112,6 +149,8 @@ export interface StoredQuestion extends RunQuestion {
   readonly timed_out?: true;
   /** It was opened while other branches worked, so the output before its event may be incomplete. */
   readonly early?: true;
+  /** A retry has discarded its outcome. */
+  readonly discarded?: true;
   readonly order?: number;
 }
 
@@ -128,6 +167,8 @@ export interface ClaimedRun extends JournalPage {
   readonly trace: string | null;
   /** Absent if the server can't let handlers stay, because some node has not been upgraded. */
   readonly listener?: string;
+  /** The run may have killed its last workers. */
+  readonly suspect?: true;
   readonly lease: Lease;
   /** An attempt of the claim was abandoned. Its node may still withdraw the run, so the worker must decline it. */
   readonly isInDoubt: boolean;
@@ -136,6 +177,7 @@ export interface ClaimedRun extends JournalPage {
 export interface RunClaim {
   /** Whether the server waits for a run if it has none. */
   readonly mayWait: boolean;
+  readonly takesSuspect: boolean;
   readonly owner: string;
   readonly listener: string;
   readonly limit: number;
@@ -171,6 +213,8 @@ type Sending = Partial<
 };
 
 const WAIT_SECONDS = CLAIM_WAIT_MS / 1_000;
+/** The worker may soon have room for the next suspect, which only another claim can announce. */
+const WAIT_BESIDE_SUSPECT_SECONDS = 1;
 /** A request for news names the namespaces at its start, so a later one is checked for a move after this time. */
 const NEWS_WAIT_SECONDS = 5;
 const MAX_RECONNECT_MS = 10_000;
@@ -275,8 +319,8 @@ export class RunRoutes {
     return this.object('POST', `${pathOf(id)}/stop`, {});
   }
 
-  retry(id: string): Promise<RunJson> {
-    return this.object('POST', `${pathOf(id)}/retry`, {});
+  retry(id: string, fromStep: string | undefined): Promise<RunJson> {
+    return this.object('POST', `${pathOf(id)}/retry`, { from_step: fromStep });
   }
 
   async terminate(thread: string, signal: AbortSignal | undefined): Promise<void> {
@@ -339,6 +383,7 @@ export class RunRoutes {
       agents,
       timeoutSeconds,
       mayWait,
+      takesSuspect,
     }: RunClaim,
     {
       onResponse,
@@ -350,7 +395,7 @@ export class RunRoutes {
       owner,
       limit,
       ttl: ttlSeconds,
-      wait_seconds: mayWait ? WAIT_SECONDS : 0,
+      wait_seconds: mayWait ? (takesSuspect ? WAIT_SECONDS : WAIT_BESIDE_SUSPECT_SECONDS) : 0,
       // Servers of 0.3 refuse the field `agents`.
       ...(agents.length === 1 ? { agent: agents[0] ?? undefined } : { agents }),
       timeout_seconds: timeoutSeconds,
@@ -360,7 +405,12 @@ export class RunRoutes {
     let isInDoubt = false;
     const answer = await this.request('POST', '/claim', body, {
       // A pool's claim has no idempotency record, so a retry never returns the runs of an abandoned attempt.
-      headers: { ...(!this.isPool && once().headers), 'run-listener': listener, ...PREFER_PACKED },
+      headers: {
+        ...(!this.isPool && once().headers),
+        'run-listener': listener,
+        'run-suspects': takesSuspect ? '1' : '0',
+        ...PREFER_PACKED,
+      },
       waitMs: CLAIM_WAIT_MS,
       onTimeout: () => (isInDoubt = !this.isPool),
       ...options,

@@ -4,10 +4,13 @@ import { withTraceparent } from '../../sharing/trace.js';
 import { jsonBytes } from '../../streams/content.js';
 import { reasonOf } from '../../transport/waiting.js';
 import { Attempt, type WorkerParts } from '../attempt/attempt.js';
-import { type RunHandler, withRun } from '../context.js';
+import { buffersIn } from '../attempt/calls/bytes.js';
+import { type RunHandler, type StepRetry, withRun, type WorkerRunContext } from '../context.js';
 import type { Driver, Reason } from '../attempt/driver.js';
 import { type AttemptEnd, isRefusedContent } from '../protocol/outbox.js';
 import type { ClaimedRun, Outcomes } from '../protocol/routes.js';
+
+export type Handler = RunHandler<unknown, unknown, WorkerRunContext>;
 
 /** Options of `serve`. */
 export interface ServeOptions {
@@ -32,6 +35,13 @@ export interface ServeOptions {
   readonly maxAttempts?: number;
   /** Milliseconds before the first retry after an error. The delay doubles with each retry, up to 5 minutes. Default 1,000. */
   readonly retryDelayMs?: number;
+  /** The retry policy of the effects that have none of their own. Default: none. */
+  readonly retry?: StepRetry | undefined;
+  /**
+   * Names the deployed code, and turns on two strict rules: a replay starts no new effect before it has reached those that
+   * this version has stored, and only a `TimeoutError` keeps a wait open. Default: `AGENTSTATE_WORKER_VERSION`.
+   */
+  readonly version?: string | undefined;
   /** The name of the worker. Default: a random name. */
   readonly owner?: string;
   /** Stops the worker. After their running effects and steps, it aborts its handlers, and other workers continue. */
@@ -61,12 +71,16 @@ export class Turn {
   constructor(
     readonly claimed: ClaimedRun,
     private readonly worker: WorkerParts,
-    private readonly handler: RunHandler,
+    private readonly handler: Handler,
     private readonly options: ServeOptions,
   ) {
-    this.attempt = new Attempt(claimed, worker, (text) => {
+    const warn = (text: string): void => {
       if (!this.warnings.has(text)) this.warn(text);
       this.warnings.add(text);
+    };
+    this.attempt = new Attempt(claimed, worker, {
+      warn,
+      report: (problem, error) => this.report(problem, error),
     });
     this.driver = this.attempt.driver;
     claimed.lease.signal.addEventListener('abort', () => {
@@ -121,6 +135,7 @@ export class Turn {
       this.worker.slots.release(claimed);
     }
     const isUnwound = await this.unwinds(UNWIND_GRACE_MS);
+    this.worker.slots.acquit(claimed);
     if (!isUnwound && end.type === 'wait')
       this.warn(
         'it was suspended while its handler worked; keep slow work within once or hold, or raise suspendAfterSeconds',
@@ -140,6 +155,9 @@ export class Turn {
     };
     this.handling = withTraceparent(this.claimed.trace, () => withRun(context, call));
     const closing = await driver.closed;
+    attempt.unread.reportAll(
+      closing ? closing.as !== 'suspension' && closing.as !== 'handover' : driver.reason === 'stopped',
+    );
     if (!closing) {
       await this.unwinds(driver.reason === 'stopped' ? STOP_GRACE_MS : UNWIND_GRACE_MS);
       return { type: 'hand_over' };
@@ -149,7 +167,10 @@ export class Turn {
     if (closing.as === 'handover' && closing.delayMs !== undefined && 'error' in attempt.outcome)
       this.report('its waits stay open, and it is replayed after this error', attempt.outcome.error);
     try {
-      if (end.type === 'done') jsonBytes(end.output);
+      if (end.type === 'done') {
+        jsonBytes(end.output);
+        buffersIn(end.output);
+      }
       return end;
     } catch (error) {
       return this.failure(error, true);

@@ -5,7 +5,7 @@ import { environment } from '../../options.js';
 import { withClaimGrace } from '../../work.js';
 import type { WorkerParts } from '../attempt/attempt.js';
 import type { ChangeSource } from './changes.js';
-import type { RunHandler } from '../context.js';
+import { checkedPolicy } from '../attempt/calls/tries.js';
 import { NamespaceWatches } from './namespace-watches.js';
 import { PoolNews } from './pool-news.js';
 import { PoolLimits } from '../protocol/request-limit.js';
@@ -13,7 +13,7 @@ import type { ClaimedRun, RunRoutes } from '../protocol/routes.js';
 import { checkedName, checkedSeconds } from '../run.js';
 import { Slots } from '../slots.js';
 import { drain, Tenants } from './tenants.js';
-import { type ServeOptions, Turn } from './turn.js';
+import { type Handler, type ServeOptions, Turn } from './turn.js';
 import { WorkerErrors } from './worker-errors.js';
 
 const CLAIM_LIMIT = 100;
@@ -32,8 +32,13 @@ function suspendAfterSecondsOf({ suspendAfterSeconds }: ServeOptions): number {
   );
 }
 
+function versionOf({ version }: ServeOptions): string | undefined {
+  const given = version ?? (environment('AGENTSTATE_WORKER_VERSION')?.trim() || undefined);
+  return given === undefined ? undefined : checkedName('version', given);
+}
+
 /** Returns the handler of each agent. `null` stands for the runs without one. */
-function handlersOf(given: unknown, { agent }: ServeOptions): ReadonlyMap<string | null, RunHandler> {
+function handlersOf(given: unknown, { agent }: ServeOptions): ReadonlyMap<string | null, Handler> {
   const isSingle = typeof given !== 'object' || given === null || Array.isArray(given);
   if (isSingle && typeof given !== 'function')
     throw new ConfigurationError(
@@ -57,7 +62,7 @@ function handlersOf(given: unknown, { agent }: ServeOptions): ReadonlyMap<string
         `the handler of agent ${JSON.stringify(name)} is not a function; pass one`,
       );
   }
-  return handlers as ReadonlyMap<string | null, RunHandler>;
+  return handlers as ReadonlyMap<string | null, Handler>;
 }
 
 export class Worker {
@@ -67,7 +72,7 @@ export class Worker {
   private readonly listener = randomId();
   private readonly owner: string;
   private readonly routes: RunRoutes;
-  private readonly handlers: ReadonlyMap<string | null, RunHandler>;
+  private readonly handlers: ReadonlyMap<string | null, Handler>;
   private readonly parts: Omit<WorkerParts, 'outbox'>;
   private readonly tenants: Tenants;
   private readonly errors: WorkerErrors;
@@ -102,6 +107,8 @@ export class Worker {
       pattern: routes.isPool ? routes.ns.name : undefined,
       drainMs: (checkedSeconds('drainSeconds', options.drainSeconds) ?? DRAIN_SECONDS) * 1_000,
       suspendAfterMs: suspendAfterSecondsOf(options) * 1_000,
+      version: versionOf(options),
+      retry: checkedPolicy(options.retry),
       claimsEnded: () => (this.ending.signal.aborted ? this.claiming?.catch(() => undefined) : undefined),
       listen: () => this.changes.listen(),
     };
@@ -146,7 +153,10 @@ export class Worker {
     changes.beginClaim();
     try {
       const claimed = await withClaimGrace(this.ending.signal, (signal) =>
-        this.routes.claim({ ...claim, mayWait }, { signal, onRetry, onResponse }),
+        this.routes.claim(
+          { ...claim, mayWait, takesSuspect: slots.takesSuspect },
+          { signal, onRetry, onResponse },
+        ),
       );
       turns = claimed.map((run) => this.start(run));
     } finally {
@@ -156,7 +166,7 @@ export class Worker {
   }
 
   private start(claimed: ClaimedRun): Turn {
-    const handler = this.handlers.get(claimed.run.agent) as RunHandler;
+    const handler = this.handlers.get(claimed.run.agent) as Handler;
     return this.tenants.start(claimed.namespace, (outbox) => {
       const turn = new Turn(claimed, { outbox, ...this.parts }, handler, this.options);
       if (this.ending.signal.aborted || claimed.isInDoubt) turn.interrupt('shutdown');

@@ -15,7 +15,8 @@ from typing import Any, NamedTuple
 from ..._calls import json_of
 from ..._concurrency.per_loop import has_running_loop
 from ..._concurrency.runtimes import complete
-from ...errors import ApiError, RunFailed, RunInterrupted
+from ...errors import ApiError, RunFailed
+from ...options import StepRetry
 from .._fallbacks.overtaken_results import OvertakenResults
 from .._fallbacks.thread_choice import THREAD_HINT
 from .._protocol.outbox import Item, Outbox, Reports, is_refused_content
@@ -24,20 +25,26 @@ from .._replay.messages import ROOT_LANE, Abort, Action, Close, Deliver, Drop, E
 from .._run import RunEvent
 from .._slots import Slots
 from .._stored_errors import causes_of
-from .attempt_end import end_after, may_be_timeout, replay_error, uncaught_timeouts
+from .attempt_end import Obstacle, end_after, is_only_timeout, may_be_timeout, replay_error, uncaught_timeouts
 from .callers import Callers
-from .calls.effects import Effects
+from .calls.earlier_steps import EarlierSteps
+from .calls.effects import EffectHooks, Effects
 from .calls.waits import Waits
+from .causes import verdict_on
 from .driver import Driver, DriverSettings
 from .journal import Journal
 from .output.output import Output
 from .parts import Parts
 from .scopes import Scope
 from .stay import Stay
+from .unread_errors import UnreadErrors, is_interruption
 
 LOG = logging.getLogger("agentstate")
 # A loop that catches its interruptions would block the event loop. After so many calls, it gets no response.
 _LATE_CALLS = 1_000
+_CAUSES_NAME = "agentstate.causes"
+# An idle suspect is suspended after this time. It can then kill no worker, and makes room for the next suspect.
+_SUSPECT_STAY_SECONDS = 5.0
 
 
 class WorkerParts(NamedTuple):
@@ -48,6 +55,8 @@ class WorkerParts(NamedTuple):
     """``None`` in the worker of a single namespace."""
     slots: Slots
     settings: DriverSettings
+    version: str | None
+    retry: StepRetry | None
     listen: Callable[[], None]
     """Starts the watch of outcomes. A worker whose handlers never wait needs none."""
     claims_ended: Callable[[], Awaitable[None]]
@@ -55,9 +64,12 @@ class WorkerParts(NamedTuple):
 
 
 class Attempt:
-    def __init__(self, claimed: ClaimedRun, worker: WorkerParts) -> None:
+    def __init__(self, claimed: ClaimedRun, worker: WorkerParts, report: Callable[[str, BaseException], None]) -> None:
         outbox = worker.outbox
-        settings = worker.settings if claimed.may_stay else worker.settings._replace(suspend_after_seconds=0)
+        stay_seconds = worker.settings.suspend_after_seconds if claimed.may_stay else 0
+        if claimed.is_suspect:
+            stay_seconds = min(stay_seconds, _SUSPECT_STAY_SECONDS)
+        settings = worker.settings._replace(suspend_after_seconds=stay_seconds)
         overtaken = OvertakenResults()
         self.claimed = claimed
         self.routes = outbox.routes
@@ -67,7 +79,7 @@ class Attempt:
         self.callers = Callers(self.driver)
         self.reports = Reports(outbox, claimed, self.driver.interrupt)
         self.output = Output(self.reports)
-        self.journal = Journal(claimed, self.reports, overtaken.reach)
+        self.journal = Journal(claimed, self.reports, overtaken.reach, lambda: worker.slots.acquit(self.driver))
         self.parts = Parts(
             claimed,
             self.driver,
@@ -76,14 +88,26 @@ class Attempt:
             self.output,
             self.reports,
             self.warn,
+            report,
             self.lock,
             outbox.timers.loop,
         )
-        self.waits = Waits(self.parts, worker.listen)
+        self.unread = UnreadErrors(self.parts)
+        self._earlier = EarlierSteps(self.parts, worker.version)
+        self.waits = Waits(self.parts, self._earlier, worker.listen, self.unread.watch)
         self.unawaited: dict[object, str] = {}
         """The calls that have had no effect yet, with their descriptions."""
         self._stay = Stay(self.parts, self.waits, worker.slots, outbox.timers)
-        self.effects = Effects(self.parts, overtaken, self._stay.publish_questions)
+        hooks = EffectHooks(
+            overtaken=overtaken,
+            earlier=self._earlier,
+            retry=worker.retry,
+            before_effect=self._stay.publish_questions,
+            sleep=self.waits.sleep,
+            on_raise=self.unread.watch,
+        )
+        self.effects = Effects(self.parts, hooks)
+        self._has_finished = False
         self._claims_ended = worker.claims_ended
         self._late_calls = 0
         self._early_outcomes: list[Outcomes] = []
@@ -108,6 +132,7 @@ class Attempt:
             notes = self.journal.order_notes
             self.callers.root_calls = {note["call"] for note in notes if note["lane"] == ROOT_LANE}
             self.driver.begin(notes)
+            self._earlier.begin()
             self.effects.begin()
             self.waits.begin()
             for outcomes in self._early_outcomes:
@@ -189,21 +214,24 @@ class Attempt:
         if has_restarted:
             await self.flush(is_async)
 
-    def finish(self, result: Any, error: BaseException | None) -> None:
-        """The handler has returned or raised."""
+    def finish(self, result: Any, error: BaseException | None, *, is_of_branch: bool = False) -> None:
+        """The handler has returned or raised. The error of a branch of ``spawn`` stands for that of the handler."""
         driver = self.driver
         with self.lock:
-            if driver.is_closed:
-                return
-            self._result = result
-            self.error = error
-            if error is None:
-                return driver.send(End())
-            # An adapter leaves between two steps when its worker stops.
-            is_leaving = driver.is_ending and any(isinstance(cause, RunInterrupted) for cause in causes_of(error))
-            if not is_leaving:
-                cleanup_from = self.callers.first_call_during(uncaught_timeouts(error))
-                driver.send(End(self.effects.calls_behind(error), may_be_timeout(error), cleanup_from))
+            # The cancellation of an interrupted attempt causes errors of its own.
+            is_late = not driver.reason and (self._has_finished or (is_of_branch and driver.is_closed))
+            # An adapter leaves between two steps when its worker stops, and a branch can be inside a loser of a race.
+            is_leaving = error is not None and (driver.is_ending or is_of_branch) and is_interruption(error)
+            if not (driver.is_closed or self._has_finished or is_leaving):
+                self._has_finished = True
+                self._result = result
+                self.error = error
+                driver.send(End() if error is None else self._end_with(error, is_of_branch))
+        if is_late and isinstance(error, Exception):
+            self.unread.report(error)
+
+    def fail_branch(self, error: BaseException) -> None:
+        self.finish(None, error, is_of_branch=True)
 
     def end_of(self, closing: Close) -> Mapping[str, Any] | BaseException:
         """Returns the end of a closed attempt, or its error. The caller holds the lock."""
@@ -231,10 +259,17 @@ class Attempt:
                 return self._done() if self.error is None else self.error
 
     def failure(self, error: BaseException) -> Mapping[str, Any]:
+        """Returns the report for the error of a closed attempt."""
+        run = self.claimed.run
         with self.lock:
             refused = [*self._unencodable, *filter(is_refused_content, self.reports.refusals)]
             hint = THREAD_HINT if self.effects.may_have_wrong_thread(error) else ""
-        return end_after(error, any(cause is other for cause in causes_of(error) for other in refused), hint)
+            obstacle, causes = verdict_on(error, self.effects.calls_behind(error), self.waits.errors)
+            if causes:
+                record = {"run": run.id, "attempt": run.attempts, "calls": causes}
+                self.journal.set_record(_CAUSES_NAME, "causes", record)
+        is_refused = any(cause is other for cause in causes_of(error) for other in refused)
+        return end_after(error, Obstacle("unstorable") if is_refused else obstacle, hint)
 
     async def report(self, end: Mapping[str, Any]) -> None:
         # Without its notes, the next attempt or a successor could take another path.
@@ -280,6 +315,11 @@ class Attempt:
                 self._stay.rest()
             case "wake":
                 self._stay.wake()
+
+    def _end_with(self, error: BaseException, is_of_branch: bool) -> End:
+        is_allowed = not is_of_branch and (self._earlier.version is None or is_only_timeout(error))
+        cleanup_from = self.callers.first_call_during(uncaught_timeouts(error))
+        return End(self.effects.ids_behind(error), is_allowed and may_be_timeout(error), cleanup_from)
 
     def _done(self) -> Mapping[str, Any] | BaseException:
         if self.unawaited:

@@ -69,6 +69,7 @@ class Callers:
             parent=driver.scopes.parent,
             possible_parents=driver.scopes.possible_parents,
             branch=self._branch_of(is_async, id),
+            task=task.id if task else None,
         )
 
     def first_call_during(self, errors: Sequence[BaseException]) -> int | None:

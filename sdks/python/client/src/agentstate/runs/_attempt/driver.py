@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Literal, NamedTuple, NoReturn
 
 from ...errors import RunInterrupted
-from .._fallbacks.unretrieved_interruptions import ignore_if_unretrieved
+from .._fallbacks.unretrieved_errors import ignore_if_unretrieved
 from .._jobs import Alarm, Flag
 from .._protocol.outbox import Outbox
 from .._protocol.routes import ClaimedRun
@@ -94,6 +94,8 @@ class Driver:
         self._racer: int | None = None
         """A thread that has got an outcome, and may be about to win a race. The next outcome waits for its reaction."""
         self._unreported_work: dict[int, Hold] = {}
+        self._is_renewed_or_closed = Flag()
+        claimed.lease._held.on_renewal = self._is_renewed_or_closed.set
 
     @property
     def has_begun(self) -> bool:
@@ -106,6 +108,10 @@ class Driver:
     @property
     def is_ending(self) -> bool:
         return self.is_closed or (self._machine is not None and self._machine.is_ending)
+
+    @property
+    def elapsed_ms(self) -> int:
+        return round((time.monotonic() - self._started) * 1_000)
 
     def owes_calls(self, path: str) -> bool:
         return self._machine is not None and self._machine.owes_calls(path)
@@ -277,6 +283,12 @@ class Driver:
         await call.changed.wait(is_async)
         raise self.interruption()
 
+    async def confirm_lease(self, is_async: bool) -> None:
+        """The response to a claim can be late. Unless the lease is certainly held, this waits for its first renewal."""
+        held = self._claimed.lease._held
+        if not held.is_certain:
+            await self._is_renewed_or_closed.wait(is_async, max(0.0, held.remaining()))
+
     def raise_if_interrupted(self) -> None:
         lease = self._claimed.lease
         # After a pause of the process, the handler can run before the renewals notice the loss.
@@ -327,7 +339,7 @@ class Driver:
         return "settled"
 
     def _step(self, machine: ReplayMachine, event: Event) -> None:
-        actions = machine.step(event, round((time.monotonic() - self._started) * 1_000))
+        actions = machine.step(event, self.elapsed_ms)
         if isinstance(event, End):
             self._settling.forget_threads()
         for action in actions:
@@ -368,3 +380,4 @@ class Driver:
         self._deadline.clear()
         self._settling.forget_threads()
         self.closed.set()
+        self._is_renewed_or_closed.set()

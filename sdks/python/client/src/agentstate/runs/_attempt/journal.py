@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Any
+from typing import Any, Literal
 
 from ..._calls import json_of
 from .._protocol.outbox import Item, Reports
@@ -36,12 +36,15 @@ def hints_of(result: Result | None) -> Mapping[str, Any]:
 class Journal:
     """Its callers hold the lock."""
 
-    def __init__(self, claimed: ClaimedRun, reports: Reports, on_reach: Callable[[str], None]) -> None:
+    def __init__(
+        self, claimed: ClaimedRun, reports: Reports, on_reach: Callable[[str], None], on_progress: Callable[[], None]
+    ) -> None:
         self.results: dict[str, Result] = {}
         self.skipped: set[str] = set()
         """The places inside functions of ``once`` that were not called again."""
         self._reports = reports
         self._on_reach = on_reach
+        self._on_progress = on_progress
         self._unreached = {place_of("question", answer.id) for answer in claimed.run.answers}
         waits = [wait for wait in claimed.run.waits_for if wait.type in ("question", "sleep", "child")]
         self._unreached_waits = {place_of(wait.type, wait.name or "") for wait in waits}
@@ -54,7 +57,7 @@ class Journal:
         self._latest = (-1, "")
         self._has_news = False
         # The first attempt has no failure to forgive.
-        self._has_reported_progress = claimed.run.attempts == 1
+        self._has_reported_progress = claimed.run.attempts == 1 and not claimed.is_suspect
 
     @property
     def is_replaying(self) -> bool:
@@ -79,6 +82,19 @@ class Journal:
         results = [self.results[place] for place in sorted(self._unreached) if place in self.results]
         return [result["name"] for result in results if result.get("kind") != "sleep"]
 
+    def notes_of(self, type: str) -> list[Any]:
+        return [note for note in self.notes if note["type"] == type]
+
+    def earlier_outcomes(self, place: str) -> list[str]:
+        """Returns the lane of each call at a place whose outcome an earlier attempt has noted."""
+        lanes: dict[tuple[str, str], str] = {}
+        for note in self.order_notes:
+            if note["type"] == "outcome" and note["call"].partition("\n")[0] == place:
+                lanes[note["lane"], note["call"]] = note["lane"]
+            elif note["type"] == "revoke":
+                lanes.pop((note["lane"], note["call"]), None)
+        return [*lanes.values()]
+
     def load(self, result: Result) -> None:
         if "notes" in hints_of(result):
             number = int(result["call"].split(".")[1])
@@ -86,7 +102,7 @@ class Journal:
             self._next_page = max(self._next_page, number + 1)
             return
         self.results[place := place_of_result(result)] = result
-        if result.get("kind") != "error":
+        if result.get("kind") != "error" and not result.get("discarded"):
             self._unreached.add(place)
             self._latest = max(self._latest, (result.get("order", 0), place))
 
@@ -108,6 +124,10 @@ class Journal:
             self._unsaved_errors[place] = error
         else:
             self._unsaved_errors.pop(place, None)
+
+    def set_record(self, name: str, call: Literal["tries", "causes"], record: Mapping[str, Any]) -> None:
+        """Replaces a record of the worker. It has the form of an error without a value, which older workers ignore."""
+        self._unsaved_errors[place_of("error", name, call)] = {"name": name, "call": call, "replay": {call: record}}
 
     def save(self) -> list[Item]:
         """Stores the errors and notes so far. Nothing that depends on them may leave the worker before these items."""
@@ -134,6 +154,7 @@ class Journal:
             self._has_reported_progress = True
             with suppress(Exception):
                 self._reports.progress()
+            self._on_progress()
 
     def _check_progress(self) -> None:
         """A handler that names its steps differently in each attempt doesn't progress, or it would never fail."""

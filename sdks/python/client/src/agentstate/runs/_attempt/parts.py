@@ -24,6 +24,8 @@ class Parts:
     output: Output
     reports: Reports
     warn: Callable[[str], None]
+    report: Callable[[str, BaseException], None]
+    """Passes an error to ``on_error``, or logs it with the problem. The caller doesn't hold the lock."""
     lock: threading.RLock
     """Protects the state of all attempts of the worker. No function of a handler runs with it."""
     loop: asyncio.AbstractEventLoop | None

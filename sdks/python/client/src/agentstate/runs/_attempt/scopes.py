@@ -76,6 +76,11 @@ class Scopes:
         return [scope.effect for scope in self.current if scope.effect]
 
     @property
+    def possible_effects(self) -> list[Effect]:
+        """The effects that enclose the caller, or may do so if it is a thread without the context."""
+        return self.effects if HAS_CONTEXT.get() else [scope.effect for scope in self.running if scope.effect]
+
+    @property
     def parent(self) -> int | None:
         """The innermost ``once`` or ``hold``."""
         return next((scope.id for scope in reversed(self.current) if scope.id), None)

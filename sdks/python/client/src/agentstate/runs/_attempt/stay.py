@@ -64,9 +64,14 @@ class Stay:
             else:
                 self._driver.send("awake")
 
+        def on_granted() -> None:
+            if self._slots.is_displaced(self._driver):
+                self._driver.send("displaced")
+            self._report(on_stored)
+
         self.is_resting = False
         if not self._driver.is_closed:
-            self._slots.take(self._driver, lambda: self._report(on_stored))
+            self._slots.take(self._driver, on_granted)
 
     def suspension(self, each_answer: bool) -> dict[str, Any]:
         """Returns the end of a suspended attempt. It closes the questions that the handler has not asked again."""

@@ -27,6 +27,8 @@ from .trace import trace_headers
 
 # Shorter than the idle timeout of most proxies.
 _WAIT_SECONDS = 50
+# The worker may soon have room for the next suspect, which only another claim can announce.
+_WAIT_BESIDE_SUSPECT_SECONDS = 1
 # A request names the namespaces that the worker had at its start, so it must not last long.
 _NEWS_WAIT_SECONDS = 5
 # A node sends a comment after 10 seconds without events.
@@ -60,6 +62,11 @@ class ClaimedRun(NamedTuple):
     def may_stay(self) -> bool:
         """False if the server can't let handlers stay, because some node has not been upgraded."""
         return "listener" in self.fields
+
+    @property
+    def is_suspect(self) -> bool:
+        """The run may have killed its last workers."""
+        return "suspect" in self.fields
 
     def is_affected_by(self, key: str, commit_seq: int) -> bool:
         """Whether a stop or an outcome applies. An older one is in the claim, or is that of a failed predecessor."""
@@ -146,8 +153,9 @@ class Routes:
     async def stop(self, id: str) -> Run:
         return self._run_of(await self._post(f"{_path_of(id)}/stop", b"{}"))
 
-    async def retry(self, id: str) -> Run:
-        return self._run_of(await self._post(f"{_path_of(id)}/retry", b"{}"))
+    async def retry(self, id: str, from_step: str | None) -> Run:
+        fields = {} if from_step is None else {"from_step": checked_name("name of a step", from_step)}
+        return self._run_of(await self._post(f"{_path_of(id)}/retry", json_of(fields)))
 
     async def terminate(self, thread: str) -> None:
         await self._post("/terminate", json_of({"thread": checked_name("thread", thread)}))
@@ -220,13 +228,16 @@ class Routes:
         self,
         fields: Mapping[str, Any],
         listener: str,
+        takes_suspect: bool,
         alarms: Alarms,
         abort: Wait | None,
         warn: Callable[[object], None],
     ) -> Sequence[ClaimedRun]:
         """``warn`` gets the errors of the attempts that are retried, and the warning of the response."""
         requested, timeouts = lease_time(), list[None]()
-        request = self._write("/claim", json_of({"wait_seconds": _WAIT_SECONDS, **fields}))
+        wait_seconds = _WAIT_SECONDS if takes_suspect else _WAIT_BESIDE_SUSPECT_SECONDS
+        request = self._write("/claim", json_of({"wait_seconds": wait_seconds, **fields}))
+        request.headers["run-suspects"] = "1" if takes_suspect else "0"
         request.headers["run-listener"] = listener
         request.headers["prefer"] = _PACKED_OUTPUT
         response = await self._send(

@@ -40,7 +40,7 @@ class Turn:
         self, claimed: ClaimedRun, worker: WorkerParts, handler: Callable[[Any], Any], options: ServeOptions
     ) -> None:
         """The caller holds the lock."""
-        self.attempt = Attempt(claimed, worker)
+        self.attempt = Attempt(claimed, worker, self._report)
         self.driver = self.attempt.driver
         self.drained = Flag()
         """Set when the attempt starts and awaits no more work."""
@@ -53,6 +53,8 @@ class Turn:
         self._options = options
         self._job: Job | None = None
         self._has_slot = Flag()
+        if claimed.is_suspect:
+            worker.slots.suspect = self.driver
         worker.slots.admit(self.driver, self._has_slot.set)
         self._lease._held.on_end = self._on_lease_end
 
@@ -107,7 +109,10 @@ class Turn:
         except asyncio.CancelledError:
             # At its end, ``asyncio.run`` cancels all tasks at once.
             driver.interrupt("shutdown")
-        if not (closing := driver.closing):
+        closing = driver.closing
+        is_final = closing.as_ not in ("suspension", "handover") if closing else driver.reason == "stopped"
+        self.attempt.unread.report_all(is_final)
+        if not closing:
             self._cancel()
             driver.interrupt_calls()
             await self._unwinds(_STOP_GRACE_SECONDS if driver.reason == "stopped" else _CANCEL_GRACE_SECONDS)

@@ -20,6 +20,7 @@ from ...errors import CompactedError, ConfigurationError, ConflictError
 from ...lease import AsyncLease
 from ...options import Retry, ServeOptions
 from .._attempt.attempt import LOG, WorkerParts
+from .._attempt.calls.tries import checked_policy
 from .._attempt.driver import DriverSettings
 from .._fallbacks.default_executor import exempt_waiting_threads, has_special_threads
 from .._jobs import Flag, Job, Timers
@@ -76,6 +77,13 @@ def _suspend_after_seconds(options: ServeOptions) -> float:
     return _SUSPEND_AFTER_SECONDS if seconds is None else seconds
 
 
+def _version_of(options: ServeOptions) -> str | None:
+    version = options.get("version")
+    if version is None:
+        version = os.environ.get("AGENTSTATE_WORKER_VERSION", "").strip() or None
+    return None if version is None else checked_name("version", version)
+
+
 class Worker:
     def __init__(
         self, routes: Routes, handler: _Handler | Mapping[Any, _Handler], concurrency: int, options: ServeOptions
@@ -89,7 +97,10 @@ class Worker:
         for name, value in counts.items():
             if type(value) is not int or value < 1:
                 raise ConfigurationError(f"{name} is {value!r}; use a whole number of 1 or more")
-        child_fields({"agent": options.get("agent"), "timeout_seconds": options.get("timeout_seconds")})
+        child_fields({"agent": options.get("agent")})
+        self._timeout_seconds = checked_seconds("timeout_seconds", options.get("timeout_seconds"), 0.001)
+        self._version = _version_of(options)
+        self._retry = checked_policy(options.get("retry"))
         drain_seconds = checked_seconds("drain_seconds", options.get("drain_seconds", _DRAIN_SECONDS)) or 0
         self._settings = DriverSettings(_suspend_after_seconds(options), drain_seconds, self._is_loop_ending)
         self._routes = routes
@@ -255,14 +266,16 @@ class Worker:
             "ttl": ttl_of({"ttl_seconds": options.get("ttl_seconds", 15)}),
             # A server of 0.3 refuses ``agents``.
             **({"agent": agents[0]} if len(agents) == 1 else {"agents": agents}),
-            "timeout_seconds": options.get("timeout_seconds"),
+            "timeout_seconds": self._timeout_seconds,
             **({} if may_wait else {"wait_seconds": 0}),
             "max_attempts": options.get("max_attempts"),
             "retry_delay_ms": None if delay is None else math.ceil(max(0.0, min(delay, _MAX_RETRY_DELAY)) * 1_000),
         }
         abort = None if self._is_async else self._claim_abort
         warn = partial(self._obstacles.warn, "claims")
-        runs = await self._off_loop(self._routes.claim(claim, self._watches.listener, self._timers.alarms, abort, warn))
+        takes_suspect = self._slots.suspect is None
+        claiming = self._routes.claim(claim, self._watches.listener, takes_suspect, self._timers.alarms, abort, warn)
+        runs = await self._off_loop(claiming)
         namespaces = {claimed.run.namespace for claimed in runs}
         with self._lock:
             for claimed in runs:
@@ -282,7 +295,16 @@ class Worker:
             return next(iter(turns)).worker
         outbox = Outbox(self._routes.of(namespace), self._drained, self._lock, self._timers, self._report_gate)
         pattern = self._routes.ns.name if self._routes.is_pattern else None
-        return WorkerParts(outbox, pattern, self._slots, self._settings, self._has_waits.set, self._claims_ended)
+        return WorkerParts(
+            outbox=outbox,
+            pattern=pattern,
+            slots=self._slots,
+            settings=self._settings,
+            version=self._version,
+            retry=self._retry,
+            listen=self._has_waits.set,
+            claims_ended=self._claims_ended,
+        )
 
     def _start(self, claimed: ClaimedRun) -> None:
         namespace = claimed.run.namespace
@@ -290,6 +312,7 @@ class Worker:
 
         def on_end() -> None:
             with self._lock:
+                self._slots.acquit(turn.driver)
                 self._turns[namespace].remove(turn)
                 if not self._turns[namespace]:
                     del self._turns[namespace]

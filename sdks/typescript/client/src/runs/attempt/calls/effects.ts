@@ -1,19 +1,20 @@
-// The calls of `once`: their functions, and their stored results and errors.
-import { OnceInterruptedError, RunFailed, RunInterrupted } from '../../../errors.js';
+// The calls of `once`: their functions, and their stored results.
+import { OnceInterruptedError, RunFailed } from '../../../errors.js';
 import { jsonBytes } from '../../../streams/content.js';
-import { Sha256 } from '../../../streams/digest.js';
 import { wait } from '../../../transport/waiting.js';
-import type { OnceOptions } from '../../context.js';
+import type { OnceOptions, StepRetry } from '../../context.js';
 import type { OvertakenResults } from '../../fallbacks/overtaken-results.js';
-import { ignoreIfUnhandled } from '../../fallbacks/unhandled-interruptions.js';
+import type { ReplayHints, StoredResult } from '../../protocol/routes.js';
+import { checkedName, digestOf } from '../../run.js';
 import { placeOf } from '../journal.js';
 import { rangesOf } from '../output/output.js';
-import { Pacing } from './pacing.js';
 import type { AttemptParts } from '../parts.js';
-import type { ReplayHints, StoredResult } from '../../protocol/routes.js';
-import { checkedName } from '../../run.js';
 import type { Effect } from '../scopes.js';
-import { causesOf, rebuiltError, type StoredError, storedError } from '../../stored-errors.js';
+import { buffersIn, withBuffers } from './bytes.js';
+import type { EarlierSteps } from './earlier-steps.js';
+import { EffectErrors } from './effect-errors.js';
+import { Pacing } from './pacing.js';
+import { checkedPolicy, isNeverRetried, Tries } from './tries.js';
 
 export const STORE_A_FILE =
   'Use a smaller JSON value. Store a file as a stream, in parts of up to 1 MiB, and return its reference: ' +
@@ -26,31 +27,52 @@ interface OnceCall extends OnceOptions {
   /** Identifies it among the calls with its name. */
   readonly number: string;
   readonly task: string | undefined;
-  readonly pacingHints: ReplayHints;
+  /** The functions of `once` around it. */
+  readonly enclosing: readonly Effect[];
+  readonly hints: ReplayHints;
 }
+
+type Outcome = { readonly value: unknown } | { readonly error: unknown; readonly isGivenUp?: boolean };
+
+/** The other parts of an attempt that its effects use. */
+export interface EffectHooks {
+  readonly overtaken: OvertakenResults;
+  readonly earlier: EarlierSteps;
+  /** The retry policy of the worker. */
+  readonly retry: StepRetry | undefined;
+  readonly beforeEffect: () => Promise<void> | undefined;
+  readonly sleep: (name: string, seconds: number) => Promise<void>;
+}
+
+/** Calls with the same name in the same function repeat each other. */
+const loopOf = ({ name, enclosing }: OnceCall): string => (enclosing.at(-1)?.path ?? '') + name;
 
 export class Effects {
   readonly pacing: Pacing;
+  readonly errors: EffectErrors;
   private readonly counts = new Map<string, number>();
+  /** The places of the results that the handler has got. */
   private readonly returned = new Set<string>();
   /** The names of the functions that this attempt has called. */
   private readonly called = new Set<string>();
-  /** By the numbers of their calls: the errors as they are stored, and as the handler gets them. */
-  private readonly storedErrors = new Map<number, StoredResult>();
-  private readonly thrown = new Map<number, unknown>();
+  /** The last failed call of each loop. Its output counts until its function is called again. */
+  private readonly failed = new Map<string, { readonly place: string; readonly effect: Effect }>();
+  /** The places of the errors whose output was voided, and of the results whose output was voided with theirs. */
+  private readonly discarded = new Set<string>();
 
   constructor(
     private readonly parts: AttemptParts,
-    private readonly overtaken: OvertakenResults,
-    private readonly beforeEffect: () => Promise<void> | undefined,
+    private readonly hooks: EffectHooks,
   ) {
     this.pacing = new Pacing(parts.journal);
+    this.errors = new EffectErrors(parts, () => this.called.size > 0);
   }
 
   /** Passes the outcomes of earlier attempts to the replay machine. */
   begin(): void {
     const { driver, journal } = this.parts;
     this.pacing.begin();
+    for (const { place } of journal.notesOf('discard')) this.discarded.add(place);
     for (const [place, result] of journal.results) {
       const { kind, order = 0, replay } = result;
       if (!('value' in result) || kind === 'sleep' || kind === 'child') continue;
@@ -61,9 +83,11 @@ export class Effects {
 
   async once(name: string, work: OnceCall['work'], options: OnceOptions = {}): Promise<unknown> {
     const { driver, journal, output } = this.parts;
+    const { earlier, overtaken } = this.hooks;
     const { lane, rule, task } = driver.position;
     const { effects } = driver.scopes;
     checkedName('name of a step', name);
+    checkedPolicy(options.retry);
     if (effects.some((effect) => effect.name === name)) {
       const problem = `once(${JSON.stringify(name)}) is called within its own function`;
       throw driver.fail(new RunFailed(`${problem}; give each effect its own name`));
@@ -71,7 +95,8 @@ export class Effects {
     const id = driver.nextId();
     const startMs = performance.now();
     const follows = this.pacing.takeUnheeded();
-    const pacingHints: ReplayHints = {
+    const hints: ReplayHints = {
+      ...earlier.hints(),
       ...(follows && { follows }),
       ...(effects.length > 0 && { inner: true }),
     };
@@ -81,78 +106,63 @@ export class Effects {
       name,
       work,
       task,
-      pacingHints,
+      hints,
+      enclosing: effects,
       number: this.nextNumber(name, effects, task),
     };
     const place = placeOf('once', name);
     const errorPlace = placeOf('error', name, call.number);
     output.restart();
     journal.reach(place, effects);
-    const turn = this.overtaken.turnOf(
-      (journal.results.get(errorPlace) ?? journal.results.get(place))?.replay,
-    );
+    const turn = overtaken.turnOf((journal.results.get(errorPlace) ?? journal.results.get(place))?.replay);
     if (turn) await driver.hold(turn);
     const delayMs = this.pacing.reach(name);
     if (delayMs > 0) await driver.hold(() => wait(delayMs, driver.signal));
 
-    const event = { id, kind: 'once', name, place, errorPlace, lane, rule } as const;
+    const isNew = earlier.isNew(place);
+    // The strict rule would block the call before a slower replay could restore its path.
+    if (isNew && earlier.version !== undefined && this.startsOver(call)) return driver.untilInterrupted();
+
+    const event = { id, kind: 'once', name, place, errorPlace, lane, rule, task, isNew } as const;
     const outcome = await driver.call(event, () => this.perform(call));
     const stored = journal.results.get(outcome) as StoredResult;
+    earlier.leave(name);
     if (outcome === place && this.called.has(name) && !driver.isResumed)
       this.pacing.addResult({ name, ms: Math.ceil(performance.now() - startMs) });
     if (outcome === place) return this.valueOf(stored);
-    if (!this.thrown.has(id)) this.thrown.set(id, this.rebuild(call, stored));
-    throw this.thrown.get(id);
+    if (!this.errors.has(id)) this.replayError(call, errorPlace, stored);
+    throw this.errors.get(id);
   }
 
-  /** Returns the calls whose errors have caused an error. */
-  callsBehind(error: unknown): readonly number[] {
-    const causes = causesOf(error);
-    return [...this.thrown].flatMap(([id, thrown]) => (causes.includes(thrown) ? id : []));
-  }
-
-  keepError(id: number, tentative: boolean): void {
-    const error = this.storedErrors.get(id);
-    if (error) this.parts.journal.setError({ ...error, replay: { ...error.replay, tentative } });
-  }
-
-  dropError(id: number): void {
-    const error = this.storedErrors.get(id);
-    if (error) this.parts.journal.setError({ name: error.name, call: error.call });
+  private startsOver({ id, name }: OnceCall): boolean {
+    const { driver } = this.parts;
+    const mustStartOver = !driver.isResumed && this.pacing.mustStartOver(name);
+    if (mustStartOver) driver.send({ type: 'repeat', id });
+    return mustStartOver;
   }
 
   private async perform(call: OnceCall): Promise<void> {
     const { driver, journal } = this.parts;
-    const { id, name, number, task, pacingHints } = call;
-    if (!driver.isResumed && this.pacing.mustStartOver(name)) {
-      driver.send({ type: 'repeat', id });
-      return driver.send({ type: 'finish', id });
-    }
-    const key = this.keyOf(name);
-    const effect: Effect = { name, path: `${number}.${key.slice(0, 8)}.`, output: [], nested: new Set() };
-    const overtaking = this.overtaken.observe(effect.nested);
+    const { id, name, number, task } = call;
+    if (this.startsOver(call)) return driver.send({ type: 'finish', id });
+    const nested = new Set<string>();
+    const overtaking = this.hooks.overtaken.observe(nested);
     try {
-      const outcome = await this.outcomeOf(call, key, effect);
+      const { outcome, effect } = await this.lastTry(call, nested);
       // The function may have caught its interruption, so its result doesn't count.
       if (driver.isClosed) return;
       if (driver.owesCalls(effect.path)) return driver.send({ type: 'finish', id });
-      const replay = this.hintsOf(effect, { ...overtaking(), ...pacingHints });
+      const hints = { ...this.hintsOf(effect), ...overtaking(), ...call.hints };
       if ('value' in outcome) {
-        jsonBytes(outcome.value);
-        await this.store({ name, value: outcome.value, replay });
+        await this.storeValue(name, outcome.value, hints);
         journal.noteNews();
         return driver.send({ type: 'finish', id, outcome: { place: placeOf('once', name) } });
       }
-      const causes = this.callsBehind(outcome.error);
-      const value = storedError(outcome.error);
-      this.thrown.set(id, outcome.error);
-      this.storedErrors.set(id, { name, call: number, value, replay: { ...replay, task } });
-      driver.send({
-        type: 'finish',
-        id,
-        causes,
-        outcome: { place: placeOf('error', name, number), error: 'new' },
-      });
+      const place = placeOf('error', name, number);
+      const causes = this.errors.idsBehind(outcome.error);
+      this.errors.add(call, outcome.error, { ...hints, task, given_up: outcome.isGivenUp || undefined });
+      this.failed.set(loopOf(call), { place, effect });
+      driver.send({ type: 'finish', id, causes, outcome: { place, error: 'new' } });
     } catch (cause) {
       const problem = `the result of step ${JSON.stringify(name)} can't be stored`;
       driver.fail(new RunFailed(`${problem}. ${STORE_A_FILE}`, { cause }));
@@ -160,23 +170,94 @@ export class Effects {
     }
   }
 
-  private async outcomeOf(
-    { id, name, work, repeat = true }: OnceCall,
-    key: string,
-    effect: Effect,
-  ): Promise<{ readonly value: unknown } | { readonly error: unknown }> {
-    const { driver, journal } = this.parts;
+  /** Calls the function until it returns, or its error is for the handler. */
+  private async lastTry(
+    call: OnceCall,
+    nested: Set<string>,
+  ): Promise<{ readonly outcome: Outcome; readonly effect: Effect }> {
+    const { claimed, driver, report } = this.parts;
+    const { name, number, enclosing, repeat = true, retry = this.hooks.retry } = call;
+    const key = digestOf(`${claimed.once_key}/${name}`);
+    const tries = new Tries(this.parts, name, number);
+    const newEffect = (): Effect => ({
+      name,
+      path: `${number}.${key.slice(0, 8)}.${tries.path}`,
+      output: [],
+      nested,
+    });
+    this.skip({ nested: tries.reached }, [...enclosing, newEffect()]);
+    for (;;) {
+      const effect = newEffect();
+      const outcome = await this.outcomeOf(call, key, effect, tries);
+      if ('value' in outcome || driver.isClosed || driver.owesCalls(effect.path)) return { outcome, effect };
+      const { error } = outcome;
+      // Otherwise, the policies of nested effects would multiply.
+      const wasGivenUp = this.errors.callsBehind(error).some(({ isGivenUp }) => isGivenUp);
+      if (wasGivenUp || !retry || !repeat || isNeverRetried(error))
+        return { outcome: { error, isGivenUp: wasGivenUp }, effect };
+      if (!this.retries(name, () => tries.retries(retry, error, nested)))
+        return { outcome: { error, isGivenUp: true }, effect };
+      report(`step ${JSON.stringify(name)} failed, and is called again`, error);
+      this.discard(effect, enclosing, placeOf('error', name, 'tries'));
+    }
+  }
+
+  private retries(name: string, decide: () => boolean): boolean {
+    try {
+      return decide();
+    } catch (cause) {
+      this.parts.driver.fail(
+        new RunFailed(`the function when of step ${JSON.stringify(name)} has failed`, { cause }),
+      );
+      return false;
+    }
+  }
+
+  private async outcomeOf(call: OnceCall, key: string, effect: Effect, { backoff }: Tries): Promise<Outcome> {
+    const { claimed, driver, journal } = this.parts;
+    const { id, name, work, repeat = true } = call;
+    const inEffect = <Result>(inner: () => Result | Promise<Result>): Promise<Result> =>
+      driver.scopes.within({ id, effect }, inner);
     if (!repeat && journal.results.has(placeOf('once', name)))
       return { error: new OnceInterruptedError(name, key) };
     this.called.add(name);
-    await Promise.all([journal.save(), this.beforeEffect(), repeat || this.store({ name })]);
+    this.discardEarlierCall(call);
     try {
-      driver.throwIfInterrupted();
-      if (driver.isClosed) await driver.untilInterrupted();
-      return { value: (await driver.scopes.within({ id, effect }, () => work(key))) ?? null };
+      if (backoff) await inEffect(() => this.hooks.sleep(backoff.name, backoff.seconds));
     } catch (error) {
       return { error };
     }
+    const mark =
+      repeat || this.store({ name, replay: call.hints.version === undefined ? undefined : call.hints });
+    await Promise.all([journal.save(), this.hooks.beforeEffect(), mark, claimed.lease.confirmation()]);
+    try {
+      driver.throwIfInterrupted();
+      if (driver.isClosed) await driver.untilInterrupted();
+      return { value: (await inEffect(() => work(key))) ?? null };
+    } catch (error) {
+      return { error };
+    }
+  }
+
+  private discardEarlierCall(call: OnceCall): void {
+    const earlier = this.failed.get(loopOf(call));
+    this.failed.delete(loopOf(call));
+    if (earlier) this.discard(earlier.effect, call.enclosing, earlier.place);
+  }
+
+  /** A failed function is called again. It then repeats its output, also that of the effects inside it. */
+  private discard(failed: Effect, enclosing: readonly Effect[], place: string): void {
+    const { journal, output } = this.parts;
+    const voided = output.discard(failed, enclosing);
+    if (voided.length > 0) journal.addNote({ type: 'discard', place, output: voided });
+    for (const inner of failed.nested) if (this.returned.has(inner)) this.discarded.add(inner);
+  }
+
+  private storeValue(name: string, value: unknown, hints: ReplayHints): Promise<void> {
+    jsonBytes(value);
+    const bytes = buffersIn(value);
+    const replay = bytes.length > 0 ? { ...hints, bytes } : hints;
+    return this.store({ name, value, replay: Object.keys(replay).length > 0 ? replay : undefined });
   }
 
   /** The handler gets the value as a later attempt will. */
@@ -187,70 +268,44 @@ export class Effects {
     journal.results.set(placeOf('once', result.name), stored);
   }
 
-  private hintsOf(effect: Effect, overtaking: ReplayHints): ReplayHints | undefined {
+  private hintsOf(effect: Effect): ReplayHints {
     this.parts.output.releaseHeld();
-    const hints = {
+    return {
       ...(effect.output.length > 0 && { output: rangesOf(effect) }),
       ...(effect.nested.size > 0 && { nested: [...effect.nested] }),
-      ...overtaking,
     };
-    return Object.keys(hints).length > 0 ? hints : undefined;
   }
 
   private valueOf({ name, value, replay }: StoredResult): unknown {
-    if (this.returned.has(name))
+    const place = placeOf('once', name);
+    const wasDiscarded = this.discarded.delete(place);
+    if (this.returned.has(place) && !wasDiscarded)
       this.parts.warn(
         `once(${JSON.stringify(name)}) returns its first result again; give each effect its own name`,
       );
-    else if (!this.called.has(name)) this.skip(replay);
-    this.returned.add(name);
-    return value;
+    else if (wasDiscarded || !this.called.has(name)) this.skip(replay, this.parts.driver.scopes.effects);
+    this.returned.add(place);
+    return withBuffers(value, replay?.bytes);
   }
 
-  /** Repeats the output and the nested steps of a function that is not called again. */
-  private skip({ output: ranges = [], nested = [] }: ReplayHints = {}): void {
+  private replayError(call: OnceCall, place: string, stored: StoredResult): void {
+    const effect: Effect = { name: call.name, path: '', output: [], nested: new Set() };
+    const hints = this.discarded.has(place) ? { ...stored.replay, output: [] } : stored.replay;
+    this.skip(hints, [...this.parts.driver.scopes.effects, effect]);
+    this.failed.set(loopOf(call), { place, effect });
+    this.errors.replay(call, stored);
+  }
+
+  /** Repeats the output and the nested steps of a function that is not called again, for the functions around it. */
+  private skip({ output: ranges = [], nested = [] }: ReplayHints = {}, effects: readonly Effect[]): void {
     const { driver, journal, output } = this.parts;
-    const { effects } = driver.scopes;
     output.repeat(ranges, effects);
     for (const place of nested) {
       journal.skipped.add(place);
       journal.reach(place, effects);
+      driver.send({ type: 'skip', place });
       if (output.reach(place)) output.passLastWait(place);
     }
-  }
-
-  private rebuild({ id, name, repeat = true, errors = [] }: OnceCall, stored: StoredResult): unknown {
-    const { driver, warn } = this.parts;
-    this.storedErrors.set(id, stored);
-    this.skip(stored.replay);
-    return rebuiltError(stored.value as StoredError, errors, (missing) => {
-      const problem = `step ${JSON.stringify(name)} has failed in an earlier attempt, and ${missing} can't be rebuilt`;
-      const advice =
-        'catch it within the function and return a JSON value, or pass a missing class in the option errors';
-      if (!repeat || this.hasEffectAfter(stored)) return driver.fail(new RunFailed(`${problem}; ${advice}`));
-      warn(`${problem}, so its function is called again with the same key; ${advice}`);
-      driver.send({ type: 'repeat', id });
-      return ignoreIfUnhandled(new RunInterrupted(problem));
-    });
-  }
-
-  /** Whether an effect or a child may have started because of an error. */
-  private hasEffectAfter(error: StoredResult): boolean {
-    const { claimed, journal } = this.parts;
-    const isLater = (result: StoredResult): boolean => {
-      const isEffect = result.kind === 'error' ? 'value' in result : result.kind !== 'sleep';
-      const isOwn = result.name === error.name && result.call === error.call;
-      return isEffect && !isOwn && (result.order ?? Infinity) > (error.order ?? 0);
-    };
-    const followers = journal.orderNotes.filter(
-      ({ required }) => required?.after?.split('\n')[0] === placeOf('once', error.name),
-    );
-    return (
-      this.called.size > 0 ||
-      claimed.run.waits_for.some(({ type }) => type === 'child') ||
-      followers.some(({ call }) => /^(once|child) /.test(call)) ||
-      [...journal.results.values()].some(isLater)
-    );
   }
 
   /** A replay can skip a function or a task. So calls are numbered within their function, and pass over the errors of other tasks. */
@@ -262,11 +317,5 @@ export class Effects {
       this.counts.set(path + name, count);
       return `${path}${count}`;
     }
-  }
-
-  private keyOf(name: string): string {
-    const digest = new Sha256();
-    digest.update(new TextEncoder().encode(`${this.parts.claimed.once_key}/${name}`));
-    return digest.digest().slice(0, 32);
   }
 }

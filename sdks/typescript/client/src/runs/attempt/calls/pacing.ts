@@ -22,7 +22,9 @@ export class Pacing {
   constructor(private readonly journal: Journal) {}
 
   begin(): void {
-    const steps = [...this.journal.results.values()].filter(({ kind, replay }) => !kind && !replay?.inner);
+    const steps = [...this.journal.results.values()].filter(
+      ({ kind, replay, discarded }) => !kind && !discarded && !replay?.inner,
+    );
     this.unreachedStep = steps.sort((a, b) => (a.order ?? 0) - (b.order ?? 0)).at(-1)?.name;
     for (const { replay } of this.journal.results.values())
       if (replay?.follows) this.durations.set(replay.follows.name, replay.follows.ms);

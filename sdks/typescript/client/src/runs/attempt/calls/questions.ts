@@ -16,10 +16,17 @@ export class Questions {
   /** The ids that the server has, and those that the handler has asked or replaced in this attempt. */
   private readonly announced: Set<string>;
   private readonly reached = new Set<string>();
+  /** The ids that a retry has freed. The server opens such a question again, with new data. */
+  private readonly discarded = new Set<string>();
+  /** By the ids of questions: the lane of each call that has got their timeout in this attempt. */
+  private readonly timeouts = new Map<string, string[]>();
 
   constructor(private readonly parts: AttemptParts) {
     const { run, unanswered } = parts.claimed;
-    for (const question of [...run.answers, ...unanswered, ...run.questions]) this.set(question);
+    for (const { id, discarded, timed_out: isOver } of unanswered)
+      if (discarded && !isOver) this.discarded.add(id);
+    for (const question of [...run.answers, ...unanswered, ...run.questions])
+      if (!this.discarded.has(question.id)) this.set(question);
     this.announced = new Set(this.known.keys());
   }
 
@@ -37,11 +44,16 @@ export class Questions {
   }
 
   /** Returns the id of the question with this name and data, and that of the first question that it has replaced. */
-  reach(asked: StoredQuestion): { readonly id: string; readonly firstId: string } {
+  reach(asked: StoredQuestion, lane: string): { readonly id: string; readonly firstId: string } {
     const { journal, driver } = this.parts;
     const named = [...this.known.values()].filter(({ id, name = id }) => name === asked.id);
     const json = canonicalJson(asked.data);
-    let at = named.findIndex(({ data = null }) => canonicalJson(data) === json);
+    const isUsedUp = (question: StoredQuestion, at: number): boolean =>
+      question.timed_out === true &&
+      this.hasGotTimeout(question.id, named[at - (question.repeats ?? 0)]?.id, lane);
+    let at = named.findIndex(
+      (question, index) => canonicalJson(question.data ?? null) === json && !isUsedUp(question, index),
+    );
     if (at < 0) at = named.push(this.create(asked, named.at(-1))) - 1;
     const { id, repeats = 0 } = named[at] as StoredQuestion;
     const versions = named.slice(Math.max(0, at - repeats), at + 1);
@@ -50,6 +62,10 @@ export class Questions {
       journal.reach(placeOf('question', version.id), driver.scopes.effects);
     }
     return { id, firstId: versions[0]?.id ?? id };
+  }
+
+  noteTimeout(id: string, lane: string): void {
+    this.timeouts.set(id, [...(this.timeouts.get(id) ?? []), lane]);
   }
 
   isAnnounced(id: string): boolean {
@@ -68,6 +84,23 @@ export class Questions {
     });
   }
 
+  /**
+   * A question that is asked after its timeout is a new one. A replay gets that timeout as often as the notes of its lane
+   * have it. It may skip the lane that has got it.
+   */
+  private hasGotTimeout(id: string, firstId = id, lane: string): boolean {
+    const place = placeOf('question', firstId);
+    const noted = this.parts.journal.earlierOutcomes(place);
+    const got = this.timeouts.get(id) ?? [];
+    const notedHere = noted.filter((other) => other === lane).length;
+    const isUsedUp =
+      notedHere > 0
+        ? got.filter((other) => other === lane).length >= notedHere
+        : got.length + noted.length > 0;
+    if (isUsedUp) this.reached.add(id);
+    return isUsedUp;
+  }
+
   private create(asked: StoredQuestion, last: StoredQuestion | undefined): StoredQuestion {
     const { driver, warn } = this.parts;
     const { id: name, data } = asked;
@@ -83,7 +116,8 @@ export class Questions {
         throw driver.fail(new RunFailed(`${change}, ${repeats} times in a row; ${advice}`));
       warn(`${change}, so it is asked again as ${JSON.stringify(id)}; ${advice}`);
     }
-    const question = id === name ? asked : { ...asked, id, name, repeats };
+    const first = this.discarded.has(id) ? { ...asked, repeats } : asked;
+    const question = id === name ? first : { ...asked, id, name, repeats };
     this.set(question);
     return question;
   }

@@ -14,7 +14,11 @@ interface Origin {
 export class Races {
   private readonly origins = new WeakMap<object, Origin>();
 
-  constructor(private readonly driver: Driver) {}
+  /** `onLateError` gets the errors of losers. */
+  constructor(
+    private readonly driver: Driver,
+    private readonly onLateError: (error: unknown) => void,
+  ) {}
 
   /** Lets the promise of a call compete. */
   admit<Result>(
@@ -56,6 +60,9 @@ export class Races {
       this.driver.scopes.adopt(branch);
       try {
         return await promise;
+      } catch (error) {
+        if (branch.hasLost) this.onLateError(error);
+        throw error;
       } finally {
         losers.delete(branch);
       }

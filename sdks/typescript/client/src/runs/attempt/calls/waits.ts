@@ -5,9 +5,11 @@ import type { AskOptions, ChildOptions } from '../../context.js';
 import { placeOf, placeOfResult } from '../journal.js';
 import type { WaitStart } from '../../protocol/outbox.js';
 import type { AttemptParts } from '../parts.js';
+import { canonicalJson } from '../output/output-set.js';
+import type { EarlierSteps } from './earlier-steps.js';
 import { Questions } from './questions.js';
-import type { Outcomes, StoredQuestion } from '../../protocol/routes.js';
-import { checkedDelay, checkedName, checkedSeconds, type Run, type RunAnswer } from '../../run.js';
+import type { Cause, Outcomes, StoredNote, StoredQuestion } from '../../protocol/routes.js';
+import { checkedDelay, checkedName, checkedSeconds, digestOf, type Run, type RunAnswer } from '../../run.js';
 import { SleepRounds } from './sleep-rounds.js';
 
 type WaitKind = 'question' | 'sleep' | 'child';
@@ -21,6 +23,8 @@ interface Wait {
   /** A question has no start; it opens with the next report of the attempt's state. */
   readonly start?: WaitStart;
   readonly suspends?: boolean | undefined;
+  /** It is stored together with the start. */
+  readonly note?: StoredNote | undefined;
 }
 
 export class Waits {
@@ -29,6 +33,10 @@ export class Waits {
   readonly answers: Map<string, unknown>;
   /** The place of the wait that the handler has reached last. */
   lastPlace: string | undefined;
+  /** The errors of failed children and timed-out questions that the handler has got. */
+  readonly errors = new Map<unknown, Cause>();
+  /** By the names of children: the digests of their inputs. */
+  private readonly inputs = new Map<string, string>();
   private readonly reached = new Set<string>();
   /** The started waits, by the numbers of their calls. */
   private readonly open = new Map<number, Wait>();
@@ -40,7 +48,10 @@ export class Waits {
   private lastStoredOrder = 0;
   private rounds: SleepRounds | undefined;
 
-  constructor(private readonly parts: AttemptParts) {
+  constructor(
+    private readonly parts: AttemptParts,
+    private readonly earlier: EarlierSteps,
+  ) {
     const { run } = parts.claimed;
     this.questions = new Questions(parts);
     this.answers = new Map(run.answers.map(({ id, value }) => [id, value]));
@@ -54,6 +65,7 @@ export class Waits {
       questions: [...claimed.run.answers, ...claimed.unanswered],
       results: [...journal.results.values()],
     });
+    for (const { name, input } of journal.notesOf('child')) this.inputs.set(name, input);
     for (const order of this.orders.values()) this.lastStoredOrder = Math.max(this.lastStoredOrder, order);
   }
 
@@ -93,7 +105,8 @@ export class Waits {
       data: given,
       timeout_seconds: checkedDelay('timeoutSeconds', options.timeoutSeconds),
     });
-    const found = this.questions.reach(asked);
+    const { lane } = this.parts.driver.position;
+    const found = this.questions.reach(asked, lane);
     await this.waitFor(id, {
       kind: 'question',
       name: found.id,
@@ -101,7 +114,10 @@ export class Waits {
       suspends: options.suspend,
     });
     const question = this.questions.get(found.id);
-    if (question.timed_out) throw new QuestionTimeoutError(question.id);
+    if (question.timed_out) {
+      this.questions.noteTimeout(question.id, lane);
+      throw this.failure(new QuestionTimeoutError(question.id), { kind: 'question', name: question.id });
+    }
     const answer = question as RunAnswer;
     this.returned.set(name, answer);
     this.answers.set(answer.id, answer.value);
@@ -129,9 +145,15 @@ export class Waits {
       agent: agent === undefined ? undefined : checkedName('agent', agent),
       timeout_seconds: checkedSeconds('timeoutSeconds', timeoutSeconds, 0.001),
     } as WaitStart);
-    await this.waitFor(id, { kind: 'child', name, callName: name, start });
+    await this.waitFor(id, {
+      kind: 'child',
+      name,
+      callName: name,
+      start,
+      note: this.noteOfChild(name, input),
+    });
     const child = this.parts.journal.results.get(placeOf('child', name))?.value as Child;
-    if (child.status !== 'done') throw new ChildRunError(name, child);
+    if (child.status !== 'done') throw this.failure(new ChildRunError(name, child), { kind: 'child', name });
     return child.output;
   }
 
@@ -144,6 +166,24 @@ export class Waits {
     void reports.start({ type: 'close_sleep', name: wait.name });
   }
 
+  private failure(error: Error, cause: Cause): Error {
+    this.errors.set(error, cause);
+    return error;
+  }
+
+  /** Returns a note for the first call with this name. A later call gets that child, whatever its own input is. */
+  private noteOfChild(name: string, given: unknown): StoredNote | undefined {
+    const input = digestOf(canonicalJson(given));
+    const first = this.inputs.get(name);
+    if (first !== undefined && first !== input)
+      this.parts.warn(
+        `call(${JSON.stringify(name)}) has another input than before, but returns its first child; give each child its own name`,
+      );
+    if (first !== undefined) return undefined;
+    this.inputs.set(name, input);
+    return { type: 'child', name, input, ...this.earlier.hints() };
+  }
+
   private addOutcome(place: string, order: number, isError: boolean): void {
     if (this.orders.has(place)) return;
     this.orders.set(place, order);
@@ -153,7 +193,7 @@ export class Waits {
   private async waitFor(id: number, wait: Wait): Promise<void> {
     const { driver, journal, output } = this.parts;
     const { kind, callName: name, suspends } = wait;
-    const { lane, rule } = driver.position;
+    const { lane, rule, task } = driver.position;
     const place = placeOf(kind, wait.name);
     const errorPlace = `refusal ${id}`;
     let refusal: unknown;
@@ -173,7 +213,9 @@ export class Waits {
       }
     };
     try {
-      const outcome = await driver.call({ id, kind, name, place, errorPlace, lane, rule, suspends }, start);
+      const isNew = kind === 'child' && this.earlier.isNew(place);
+      const event = { id, kind, name, place, errorPlace, lane, rule, task, suspends, isNew };
+      const outcome = await driver.call(event, start);
       if (outcome === errorPlace) throw refusal;
       if ((this.orders.get(place) ?? 0) >= this.lastStoredOrder) output.passLastWait(place);
     } finally {
@@ -191,6 +233,7 @@ export class Waits {
     output.stopHolding();
     // Output under way counts as work. After it, a question can open together with the status `waiting`.
     if (!wait.start) return reports.flush();
+    if (wait.note) journal.addNote(wait.note);
     await Promise.all([journal.save(), reports.start(wait.start)]);
     // A handler that fails after a race opens its closed sleep again in each attempt. That is no progress.
     if (!journal.results.has(placeOf('error', wait.name, 'closed_sleep'))) journal.noteNews();

@@ -1,6 +1,7 @@
 // The valid output that a replay has neither repeated nor replaced when it passes its last wait. Either a parallel branch is
 // late, or the handler has skipped that output. Only a late branch repeats all of it, so until then, equal output is new.
 import { stringifyJson } from '../../../json.js';
+import type { OffsetRange } from '../../protocol/routes.js';
 import type { EventLog } from './event-log.js';
 import type { OutputSet } from './output-set.js';
 import type { RunEvent } from '../../run.js';
@@ -40,10 +41,18 @@ export class MissingOutput {
   }
 }
 
-/** Returns the end of the output before a wait. A `restart` that voids repetitions moves some of it behind that wait. */
-export function offsetAfterMoves(log: EventLog, waitOffset: number): number {
+/**
+ * Returns the end of the output before a wait. A `restart` that voids only some of it moves the rest behind that wait.
+ * The `discarded` output has no copies, even if a later try has emitted the same.
+ */
+export function offsetAfterMoves(
+  log: EventLog,
+  waitOffset: number,
+  discarded: readonly OffsetRange[],
+): number {
   const valid = log.validFlags(log.count);
   const wasValid = log.validFlags(waitOffset);
+  for (const [first, last] of discarded) wasValid.fill(0, first, last + 1);
   const jsonAt = (offset: number): string => stringifyJson(log.at(offset).data);
   let end = waitOffset;
   let copy = valid.indexOf(1, end + 1);

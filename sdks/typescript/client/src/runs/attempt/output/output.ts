@@ -9,7 +9,7 @@ import type { ClaimedRun, OffsetRange, StoredNote, StoredQuestion } from '../../
 import { type OutputEvent, type RunEvent, type RunQuestion, validOutput } from '../../run.js';
 import type { Effect } from '../scopes.js';
 
-export function rangesOf({ output }: Effect): readonly OffsetRange[] {
+export function rangesOf({ output }: Pick<Effect, 'output'>): readonly OffsetRange[] {
   const ranges: [number, number][] = [];
   for (const part of output) {
     const [first, last] = 'offset' in part ? [part.offset, part.offset] : part;
@@ -19,6 +19,15 @@ export function rangesOf({ output }: Effect): readonly OffsetRange[] {
   }
   return ranges;
 }
+
+function offsetsOf({ output }: Effect): readonly number[] {
+  return rangesOf({ output }).flatMap(([first, last]) =>
+    Array.from({ length: last - first + 1 }, (_, at) => first + at),
+  );
+}
+
+const asOutput = (offsets: Iterable<number>): Effect['output'] =>
+  Array.from(offsets, (offset) => [offset, offset] as const);
 
 export class Output {
   readonly log: EventLog;
@@ -38,6 +47,8 @@ export class Output {
   private parallelOffset = Infinity;
   /** Set until the `restart` is appended. Not before the handler acts, because it may call `resume`. */
   private restartOffset: number | undefined;
+  /** The copies of the events that a `restart` of this attempt has voided although they still count, by the old offsets. */
+  private readonly copies = new Map<number, RunEvent>();
 
   constructor(private readonly reports: Reports) {
     this.log = new EventLog((json) => reports.parse(json));
@@ -60,7 +71,11 @@ export class Output {
     const offset = Math.min(Math.max(lastAsked ?? 0, lastWait?.offset ?? 0), log.count);
     if (lastWait?.place && lastWait.offset >= offset) lastPlaces.add(lastWait.place);
     for (let at = offset; asked.has(at); at--) lastPlaces.add(placeOf('question', asked.get(at) as string));
-    const keptOffset = offsetAfterMoves(log, offset);
+    const keptOffset = offsetAfterMoves(
+      log,
+      offset,
+      notes.flatMap((note) => (note.type === 'discard' ? note.output : [])),
+    );
     if (restart) this.restartOffset = keptOffset;
     this.parallelOffset = notes.find((note) => note.type === 'output')?.offset ?? Infinity;
     this.kept = log.validFlags(log.count).slice(0, keptOffset + 1);
@@ -150,6 +165,23 @@ export class Output {
     this.held = undefined;
   }
 
+  /** Voids the output of a function that has failed, also for the functions around it. Returns the voided events. */
+  discard(failed: Effect, enclosing: readonly Effect[]): readonly OffsetRange[] {
+    this.held &&= this.held.filter(({ effects }) => !effects.includes(failed));
+    const voided = new Set(offsetsOf(failed));
+    if (voided.size === 0) return [];
+    for (const offset of voided) {
+      const copy = this.copies.get(offset);
+      if (copy) voided.add(copy.offset);
+      this.kept[offset] = 0;
+    }
+    for (const effect of enclosing)
+      effect.output = asOutput(offsetsOf(effect).filter((offset) => !voided.has(offset)));
+    this.restart();
+    this.keepOnly(validOutput(this.log.all).filter(({ offset }) => !voided.has(offset)));
+    return rangesOf({ output: asOutput(voided) });
+  }
+
   async resume(kept: readonly OutputEvent[], stepOf: Output['stepOf']): Promise<void> {
     this.stepOf = stepOf ?? this.stepOf;
     this.held = undefined;
@@ -192,8 +224,10 @@ export class Output {
     if (!voided && this.restartOffset === undefined) return false;
     const offset = (this.restartOffset = voided ? voided.offset - 1 : this.log.count);
     this.restart();
-    for (const { type, data, step } of kept.filter((event) => event.offset > offset))
+    for (const { type, data, step, offset: old } of kept.filter((event) => event.offset > offset)) {
       void this.append({ type, data, step });
+      this.copies.set(old, this.log.at(this.log.count));
+    }
     return true;
   }
 
@@ -206,7 +240,7 @@ export class Output {
     stored.catch((error: unknown) => {
       if (!isRefusedContent(error)) return;
       this.log.remove(event);
-      for (const { output } of effects) output.splice(output.indexOf(event), 1);
+      for (const effect of effects) effect.output = effect.output.filter((part) => part !== event);
     });
     return stored;
   }

@@ -36,7 +36,7 @@ class Pacing:
 
     def begin(self) -> None:
         for result in sorted(self._journal.results.values(), key=lambda result: result.get("order", 0)):
-            if not result.get("kind") and not hints_of(result).get("inner"):
+            if not result.get("kind") and not result.get("discarded") and not hints_of(result).get("inner"):
                 self._unreached_step = result["name"]
         steps = (hints_of(result).get("follows") for result in self._journal.results.values())
         self._durations = {step["name"]: step["ms"] for step in steps if step}

@@ -16,7 +16,10 @@ from ..scopes import Branch, Scope
 Competitor = Awaitable[Any] | Callable[[], Any]
 
 
-async def race(is_async: bool, parts: Parts, competitors: Sequence[Competitor]) -> Any:
+async def race(
+    is_async: bool, parts: Parts, competitors: Sequence[Competitor], on_late_error: Callable[[BaseException], None]
+) -> Any:
+    """``on_late_error`` gets the errors of losers."""
     if not competitors or not all(
         callable(given) or (is_async and isinstance(given, Awaitable)) for given in competitors
     ):
@@ -44,6 +47,8 @@ async def race(is_async: bool, parts: Parts, competitors: Sequence[Competitor]) 
                 decide(branch, first.set_result, await result_of(competitor() if callable(competitor) else competitor))
             except BaseException as error:
                 decide(branch, first.set_exception, error)
+                if branch.has_lost and isinstance(error, Exception):
+                    on_late_error(error)
 
     jobs = [Job(is_async, compete(*pair)) for pair in zip(competitors, branches, strict=True)]
     try:

@@ -10,9 +10,11 @@ from functools import partial
 from typing import Any
 
 from ....errors import ConfigurationError
+from ....options import StepRetry
 from ..._fallbacks.thread_choice import may_be_wrong_thread, needs_loop
 from ..._jobs import in_thread
 from ..._run import checked_name
+from .tries import checked_policy
 
 
 @dataclass(eq=False)
@@ -22,6 +24,7 @@ class Step:
     repeat: bool
     errors: Sequence[type[Exception]]
     thread: bool | None
+    retry: StepRetry | None
     may_have_wrong_thread: bool = False
     """The function has raised an error that the default choice of its thread may have caused."""
     _is_cancelled: bool = False
@@ -30,6 +33,7 @@ class Step:
 
     def check(self) -> None:
         checked_name("name of a step", self.name)
+        checked_policy(self.retry)
         is_list = isinstance(self.errors, (list, tuple))
         if not is_list or not all(isinstance(kind, type) and issubclass(kind, Exception) for kind in self.errors):
             raise ConfigurationError(f"errors is {self.errors!r}; use a list of exception classes")
@@ -48,6 +52,10 @@ class Step:
         if is_async:
             return await self._cancellable(value)
         return asyncio.run_coroutine_threadsafe(self._cancellable(value), loop).result() if loop else await value
+
+    async def wait(self, is_async: bool, backoff: Awaitable[None]) -> None:
+        """Waits between two tries. A cancellation ends that, like the function."""
+        await (self._cancellable(backoff) if is_async else backoff)
 
     def cancel(self) -> None:
         """Cancels a coroutine once. A thread runs on, and its result is stored."""

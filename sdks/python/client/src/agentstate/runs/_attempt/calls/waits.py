@@ -6,19 +6,28 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
+from typing import Any, TypedDict
 
 from ...._calls import json_of
 from ....errors import ChildRunError, QuestionTimeoutError
 from ..._protocol.outbox import Item
 from ..._protocol.routes import Outcomes
 from ..._replay.messages import CallKind, Finish, Outcome
-from ..._run import RunAnswer, RunTask
+from ..._run import RunAnswer, RunTask, digest_of
 from ..driver import Pending
 from ..journal import place_of, place_of_result
+from ..output.output_set import canonical_json
 from ..parts import Parts
+from .earlier_steps import EarlierSteps
 from .questions import Question, Questions
 from .sleep_rounds import SleepRounds
+
+
+class Cause(TypedDict):
+    """A call whose stored error has ended an attempt."""
+
+    kind: CallKind
+    name: str
 
 
 @dataclass(eq=False)
@@ -32,6 +41,8 @@ class _Wait:
     """A question has no start; it opens with the next report of the attempt's state."""
     suspends: bool = False
     refusal: Exception | None = None
+    note: Mapping[str, Any] | None = None
+    """It is stored together with the start."""
 
     @property
     def place(self) -> str:
@@ -39,7 +50,14 @@ class _Wait:
 
 
 class Waits:
-    def __init__(self, parts: Parts, listen: Callable[[], None]) -> None:
+    def __init__(
+        self,
+        parts: Parts,
+        earlier: EarlierSteps,
+        listen: Callable[[], None],
+        on_raise: Callable[[str, BaseException], None],
+    ) -> None:
+        """``on_raise`` gets the place and the error of a call, in the context of its caller."""
         run = parts.claimed.run
         self.questions = Questions(parts)
         self.answers: dict[str, Any] = {answer.id: answer.value for answer in run.answers}
@@ -49,8 +67,14 @@ class Waits:
         self.revoked: set[str] = set()
         """The calls whose errors or cancellations no longer count."""
         self.listeners: set[Callable[[], None]] = set()
+        self.errors: list[tuple[BaseException, Cause]] = []
+        """The errors of failed children and timed-out questions that the handler has got."""
         self._parts = parts
+        self._earlier = earlier
         self._listen = listen
+        self._on_raise = on_raise
+        self._inputs: dict[str, str] = {}
+        """By the names of children: the digests of their inputs."""
         self._reached: set[str] = set()
         self._undelivered: dict[int, _Wait] = {}
         """By the numbers of their calls. A cancelled wait opens again if its timeout fails the attempt."""
@@ -67,6 +91,7 @@ class Waits:
     def begin(self) -> None:
         """Passes the outcomes of earlier attempts to the replay machine."""
         self.receive(Outcomes(self._parts.claimed.questions, [*self._parts.journal.results.values()]))
+        self._inputs = {note["name"]: note["input"] for note in self._parts.journal.notes_of("child")}
         self._last_stored_order = max(self._orders.values(), default=0)
 
     def receive(self, outcomes: Outcomes) -> None:
@@ -87,15 +112,18 @@ class Waits:
 
     async def ask(self, is_async: bool, asked: Sequence[Question], suspends: bool) -> dict[str, Any]:
         """Returns the answers by the ids that the handler has given."""
+        lanes: list[str] = []
 
         def waits_of(lane: str) -> list[_Wait]:
-            return [_Wait("question", *self.questions.reach(question), suspends=suspends) for question in asked]
+            lanes.append(lane)
+            return [_Wait("question", *self.questions.reach(question, lane), suspends=suspends) for question in asked]
 
         values = {}
-        for given, wait in zip(asked, await self._wait_for(is_async, waits_of), strict=True):
+        waits = await self._wait_for(is_async, waits_of)
+        for given, wait in zip(asked, waits, strict=True):
             question = self.questions.known[wait.name]
             if question.get("timed_out"):
-                raise QuestionTimeoutError(wait.name)
+                raise self._timeout(waits, lanes[0], wait)
             self.returned[given["id"]] = RunAnswer.model_validate(question)
             values[given["id"]] = self.answers[wait.name] = question["value"]
         return values
@@ -115,7 +143,7 @@ class Waits:
         for wait in await self._wait_for(is_async, lambda lane: waits):
             child = self._parts.journal.results[wait.place]["value"]
             if child["status"] != "done":
-                raise ChildRunError(wait.name, child["id"], child["status"], child["error"])
+                raise self._failure(wait, ChildRunError(wait.name, child["id"], child["status"], child["error"]))
             outputs[wait.name] = child["output"]
         return outputs
 
@@ -131,6 +159,8 @@ class Waits:
         def add() -> list[Item] | None:
             parts.output.restart()
             parts.output.stop_holding()
+            if wait.note:
+                parts.journal.add_note(wait.note)
             # Output under way counts as work. After it, a question can open together with the status ``waiting``.
             return [*parts.journal.save(), parts.reports.start(json_of(wait.start))] if wait.start else None
 
@@ -173,6 +203,30 @@ class Waits:
         self._open |= reopened
         return bool(reopened)
 
+    def _timeout(self, waits: Sequence[_Wait], lane: str, first: _Wait) -> Exception:
+        with self._parts.lock:
+            for wait in waits:
+                self.questions.note_outcome(wait.name, lane)
+        return self._failure(first, QuestionTimeoutError(first.name))
+
+    def _failure(self, wait: _Wait, error: Exception) -> Exception:
+        with self._parts.lock:
+            self.errors.append((error, Cause(kind=wait.kind, name=wait.name)))
+            self._on_raise(wait.place, error)
+        return error
+
+    def _note_of_child(self, start: Mapping[str, Any], task: RunTask | None) -> Mapping[str, Any] | None:
+        """Returns a note for the first call with this name. A later call gets that child, whatever its input is."""
+        name = start["name"]
+        digest = digest_of(canonical_json(start["input"]))
+        if name not in self._inputs:
+            self._inputs[name] = digest
+            return {"type": "child", "name": name, "input": digest, **self._earlier.hints(task)}
+        if self._inputs[name] != digest:
+            problem = f"call({name!r}) has another input than before, but returns its first child"
+            self._parts.warn(f"{problem}; give each child its own name")
+        return None
+
     def _close_place(self, place: str) -> bool:
         ids = [id for id, wait in self._open.items() if wait.place == place]
         for id in ids:
@@ -214,6 +268,9 @@ class Waits:
             event = parts.callers.event(is_async, task, wait.kind, wait.call_name, wait.place)
             event.error_place = _refusal_place(event.id)
             event.suspends = wait.suspends
+            if wait.kind == "child" and wait.start:
+                event.is_new = self._earlier.is_new(wait.place)
+                wait.note = self._note_of_child(wait.start, task)
             events.append(event)
             self._undelivered[event.id] = wait
             if wait.place not in self._reached:

@@ -6,6 +6,7 @@ then, equal output is new.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 from ..._jobs import current_caller
@@ -44,10 +45,15 @@ class MissingOutput:
         return self._events.take(data) is not None
 
 
-def offset_after_moves(log: EventLog, wait_offset: int) -> int:
-    """Returns the end of the output before a wait. A ``restart`` that voids repetitions moves some behind that wait."""
+def offset_after_moves(log: EventLog, wait_offset: int, discarded: Sequence[Sequence[int]]) -> int:
+    """Returns the end of the output before a wait. A ``restart`` that voids only some of it moves the rest behind that.
+
+    The ``discarded`` output has no copies, even if a later try has emitted the same.
+    """
     valid = log.valid_flags(log.count)
     was_valid = log.valid_flags(wait_offset)
+    for first, last in discarded:
+        was_valid[first : last + 1] = bytes(len(was_valid[first : last + 1]))
     end = wait_offset
     copy = valid.find(1, end + 1)
     # A restart voids all output after its offset, so the voided events follow the last valid one.

@@ -38,6 +38,8 @@ class Output:
         """A parallel branch may repeat the output after this offset at any time."""
         self._restart_offset: int | None = None
         """Set until the ``restart`` is appended. Not before the handler acts, because it may call ``resume``."""
+        self._copies: dict[int, NewEvent] = {}
+        """The copies of the events that a ``restart`` of this attempt has voided although they still count."""
 
     @property
     def is_holding(self) -> bool:
@@ -54,7 +56,8 @@ class Output:
             self._last_places.add(str(last_wait["place"]))
         for at in takewhile(asked.__contains__, range(offset, 0, -1)):
             self._last_places.add(place_of("question", asked[at]))
-        offset = offset_after_moves(log, offset)
+        discarded = [span for note in notes if note["type"] == "discard" for span in note["output"]]
+        offset = offset_after_moves(log, offset, discarded)
         self._restart_offset = offset if claimed.fields["restart"] else None
         self._parallel_offset = next((note["offset"] for note in notes if note["type"] == "output"), math.inf)
         self._kept = log.valid_flags(log.count)[: offset + 1]
@@ -149,6 +152,25 @@ class Output:
         self.release_held()
         self._held = None
 
+    def discard(self, failed: Effect, enclosing: Sequence[Effect]) -> list[list[int]]:
+        """Voids the output of a function that has failed, also for the functions around it. Returns those events."""
+        if self._held:
+            self._held = [(content, effects) for content, effects in self._held if failed not in effects]
+        offsets = self._offsets_of(failed)
+        if not offsets:
+            return []
+        for offset in offsets:
+            if copy := self._copies.get(offset):
+                offsets.append(copy.offset)
+            if offset < len(self._kept):
+                self._kept[offset] = 0
+        voided = {*offsets}
+        for effect in enclosing:
+            effect.output = [range(offset, offset + 1) for offset in self._offsets_of(effect) if offset not in voided]
+        self.restart()
+        self._keep_only([event for event in valid_output(self.log.all) if event.offset not in voided])
+        return self.ranges_of(Effect(failed.name, failed.path, [range(offset, offset + 1) for offset in offsets]))
+
     def resume(self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None) -> bool:
         """Returns whether it has appended events."""
         self._step_of = step_of or self._step_of
@@ -158,6 +180,9 @@ class Output:
         offsets = {event.offset for event in kept}
         self._kept = bytearray(offset in offsets for offset in range(self.log.count + 1))
         return self._keep_only(kept)
+
+    def _offsets_of(self, effect: Effect) -> list[int]:
+        return [offset for first, last in self.ranges_of(effect) for offset in range(first, last + 1)]
 
     def _repeat_event(self, event: RunEvent, effects: Sequence[Effect]) -> None:
         if event.type != "output" or self.is_repeated(event.data, effects):
@@ -196,7 +221,8 @@ class Output:
         self.restart()
         for event in kept:
             if event.offset > offset:
-                self._append(json_bytes({"type": "output", "data": event.data, "step": event.step}))
+                content = json_bytes({"type": "output", "data": event.data, "step": event.step})
+                self._copies[event.offset] = self._append(content)
         return True
 
     def _append(
