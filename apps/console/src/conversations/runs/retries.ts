@@ -14,8 +14,7 @@ export interface Refusal {
 
 /** Returns the call whose stored error has caused a refusal. */
 export function stepOf({ error }: Refusal): string | undefined {
-  const step = error instanceof ApiError ? error.problem['from_step'] : undefined;
-  return typeof step === 'string' ? step : undefined;
+  return error instanceof ApiError ? error.problem.from_step : undefined;
 }
 
 export interface RetryPlan {
