@@ -74,8 +74,10 @@ export class RestorePoints {
     this.expectContent(objects, snapshot, documentBodies);
   }
 
+  /** Skips the later erasure of documents, so that all data of the moment is compared. */
   async expectFromBackup(target: string, point: Point): Promise<void> {
-    this.expectContent(await restored(await this.scratch.folder(), ...atMoment(target, point.fromMs)), point);
+    const options = [...atMoment(target, point.fromMs), '--keep-erased', this.data.documents.ns];
+    this.expectContent(await restored(await this.scratch.folder(), ...options), point);
   }
 
   private point(node: ClusterNode, fromMs: number, untilMs: number): Point {
