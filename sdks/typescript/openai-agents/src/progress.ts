@@ -5,6 +5,8 @@ import { isRecord } from './session.js';
 
 /** Fits into a result of 1 MiB, even at six bytes per character. */
 const PART_CHARACTERS = 131_072;
+/** Replaces the retry policy of the worker, for which a missing part would be a failure. */
+const SINGLE_TRY = { retry: { attempts: 1 } };
 
 interface Part {
   readonly text: string;
@@ -40,7 +42,7 @@ export class Progress<Fields extends object> {
     const missing = new RangeError('this step is not stored yet');
     for (;;) {
       try {
-        return await this.run.once<Part>(name, () => Promise.reject(missing));
+        return await this.run.once<Part>(name, () => Promise.reject(missing), SINGLE_TRY);
       } catch (error) {
         if (error === missing) return undefined;
         if (!(error instanceof RangeError)) throw error;

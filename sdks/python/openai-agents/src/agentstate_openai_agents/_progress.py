@@ -8,10 +8,12 @@ from contextlib import suppress
 from contextvars import copy_context
 from typing import Any
 
-from agentstate import AsyncRunContext
+from agentstate import AsyncRunContext, StepRetry
 
 # Fits into a result of 1 MiB, even if every character is escaped.
 _PART_CHARACTERS = 262_144
+# Replaces the retry policy of the worker, for which a missing part would be a failure.
+_SINGLE_TRY = StepRetry(attempts=1)
 
 
 class Progress:
@@ -44,7 +46,7 @@ class Progress:
 
         while not is_missing:
             with suppress(LookupError):
-                return await self._run.once(name, refuse)
+                return await self._run.once(name, refuse, retry=_SINGLE_TRY)
 
     async def save(self, fields: dict[str, Any], *, replace: bool = False) -> None:
         """Adds fields, or replaces all. The output so far is committed before them."""
