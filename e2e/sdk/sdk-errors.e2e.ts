@@ -112,6 +112,14 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
       expect(calls).toHaveLength(times);
     });
 
+    it('also gives up on the error of an inner effect', async () => {
+      const retry = { ...QUICK, attempts: 3 };
+      const run = await serve(({ once }) =>
+        once('outer', () => once('inner', effect('inner', 99)), { retry }),
+      );
+      expect([run.status, run.attempts, calls.length]).toEqual(['failed', 1, 3]);
+    });
+
     it('is not multiplied by that of an enclosing effect', async () => {
       const handler: RunHandler = ({ once }) => once('outer', () => once('inner', effect('inner', 99)));
       const run = await serve(handler, { retry: { ...QUICK, attempts: 3 } });

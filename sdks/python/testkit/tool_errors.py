@@ -171,5 +171,5 @@ class ToolRetries(ToolErrors):
     @IN_BOTH_MODES
     async def test_a_policy_gives_up(self, serve: Any, stay: float) -> None:
         shop = Shop(*(ConnectionError() for _ in range(9)))
-        run = await serve(shop, shop.pay_directly, adapter={"retry": QUICKLY}, stay=stay)
+        run = await serve(shop, shop.pay, adapter={"retry": QUICKLY}, stay=stay)
         assert (run.status, len(shop.keys)) == (self.status_after_the_last_try, 3), run.error

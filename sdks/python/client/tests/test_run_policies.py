@@ -92,6 +92,14 @@ def test_a_policy_that_gives_up_fails_the_run_and_has_all_tries_in_a_successor(w
         assert worker.ended(worker.runs.retry(failed.id)).output == "charge"
 
 
+def test_a_policy_also_gives_up_on_the_error_of_an_inner_effect(worker):
+    async def handle(run):
+        await result_of(run.once("outer", lambda key: run.once("inner", worker.effect("inner", 99)), retry=QUICK))
+
+    run = worker.finish(handle)
+    assert (run.status, run.attempts, len(worker.calls)) == ("failed", 1, 3)
+
+
 @pytest.mark.parametrize(
     ("options", "error", "times"),
     [

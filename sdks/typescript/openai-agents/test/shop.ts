@@ -173,7 +173,7 @@ export function testToolRetries(adapter: Adapter): void {
 
     test('fails the run after its last RetryLater', async () => {
       const shop = new Shop(...Array.from({ length: 9 }, () => new RetryLater(0.01)));
-      const run = await shop.serve(adapter, { pay: shop.payDirectly }, { suspendAfterSeconds }, QUICKLY);
+      const run = await shop.serve(adapter, { pay: shop.pay }, { suspendAfterSeconds }, QUICKLY);
       expect([run.status, shop.keys.length]).toEqual(['failed', 3]);
     });
   });

@@ -33,9 +33,11 @@ export function verdictOn(
   const causes =
     repeated.length > 0 ? [] : [...kept.map(({ name }) => ({ kind: 'once', name }) as const), ...failedWaits];
   const requestsRetry = isErrorOf(error, RetryLater) && !effects.some((call) => call.error === error);
-  const [first] = [...repeated, ...kept];
-  const isInVain =
-    first && failedWaits.length === 0 && !requestsRetry && repeated.every(({ isGivenUp }) => isGivenUp);
+  const givenUp = repeated.filter(({ isGivenUp }) => isGivenUp);
+  const isExhausted = (call: FailedCall): boolean =>
+    givenUp.some((other) => other === call || encloses(other, call));
+  const [first] = [...givenUp, ...kept];
+  const isInVain = first && failedWaits.length === 0 && !requestsRetry && repeated.every(isExhausted);
   return {
     causes,
     obstacle: isInVain ? { type: first.isGivenUp ? 'given up' : 'stored', step: first.name } : undefined,

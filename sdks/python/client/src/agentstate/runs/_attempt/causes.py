@@ -40,7 +40,9 @@ def verdict_on(
     repeated = [*filter(is_repeated, effects)]
     causes = [] if repeated else [*(Cause(kind="once", name=call.name) for call in kept), *failed_waits]
     requests_retry = isinstance(error, RetryLater) and not any(call.error is error for call in effects)
-    first = next(iter([*repeated, *kept]), None)
-    if not first or failed_waits or requests_retry or not all(call.is_given_up for call in repeated):
+    given_up = [call for call in repeated if call.is_given_up]
+    is_exhausted = all(any(other is call or _encloses(other, call) for other in given_up) for call in repeated)
+    first = next(iter([*given_up, *kept]), None)
+    if not first or failed_waits or requests_retry or not is_exhausted:
         return Verdict(None, causes)
     return Verdict(Obstacle("given up" if first.is_given_up else "stored", first.name), causes)
