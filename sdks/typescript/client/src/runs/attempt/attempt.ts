@@ -91,6 +91,7 @@ export class Attempt {
       retry: worker.retry,
       beforeEffect: () => this.stay.publishQuestions(),
       sleep: (name, seconds) => this.sleep(name, seconds),
+      onFailure: (place, error) => this.unread.add(place, error),
     });
     this.races = new Races(driver, this.unread.report);
     this.waits = new Waits(this.parts, this.earlier);

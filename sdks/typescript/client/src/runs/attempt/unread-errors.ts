@@ -39,15 +39,24 @@ export class UnreadErrors {
   >();
   /** The places of the calls by their errors. */
   private readonly places = new Map<unknown, string>();
-  private reported: Set<string> | undefined;
+  /** The new errors of functions that their calls have not thrown yet, with their places. */
+  private readonly undelivered = new Map<unknown, string>();
+  private reportedPlaces: Set<string> | undefined;
 
   constructor(private readonly parts: AttemptParts) {}
+
+  /** A function has thrown. The report of an earlier error at its place doesn't cover this one. */
+  add(place: string, error: unknown): void {
+    this.undelivered.set(error, place);
+    if (this.reported.delete(place)) this.parts.journal.addNote({ type: 'unread', place, renewed: true });
+  }
 
   /** Returns the promise that the handler gets for a call. */
   watch<Result>(place: string, call: Promise<Result>): Promise<Result> {
     const promise: CallPromise<Result> = new CallPromise((resolve, reject) => {
       call.then(resolve, (error: Error) => {
         if (!isInterruption(error)) {
+          this.undelivered.delete(error);
           this.places.set(error, place);
           reportIfUnhandled(error, this.report);
           if (!promise.isRead) this.failed.set(promise, { place, error });
@@ -64,7 +73,6 @@ export class UnreadErrors {
     const { journal, report } = this.parts;
     if (isInterruption(error)) return;
     const [place] = causesOf(error).flatMap((cause) => this.places.get(cause) ?? []);
-    this.reported ??= new Set(journal.notesOf('unread').map((note) => note.place));
     if (place !== undefined) {
       if (this.reported.has(place)) return;
       this.reported.add(place);
@@ -80,5 +88,14 @@ export class UnreadErrors {
       if (isFinal) this.report(error);
       else this.parts.warn(`the handler has not read the error of ${place} so far: ${textOf(error)}`);
     }
+    for (const [error, place] of isFinal ? this.undelivered : [])
+      if (!isInterruption(error)) this.parts.report(`${place} has failed while its attempt ended`, error);
+  }
+
+  private get reported(): Set<string> {
+    if (this.reportedPlaces) return this.reportedPlaces;
+    const lastNotes = new Map(this.parts.journal.notesOf('unread').map((note) => [note.place, note]));
+    this.reportedPlaces = new Set([...lastNotes].flatMap(([place, { renewed }]) => (renewed ? [] : place)));
+    return this.reportedPlaces;
   }
 }

@@ -131,8 +131,8 @@ export type StoredNote =
   | { readonly type: 'discard'; readonly place: string; readonly output: readonly OffsetRange[] }
   /** A child was sent with an input that has this digest. */
   | ({ readonly type: 'child'; readonly name: string; readonly input: string } & ReplayHints)
-  /** The worker has reported the error of this call, which the handler didn't read. */
-  | { readonly type: 'unread'; readonly place: string };
+  /** The worker has reported the error of this call, which the handler didn't read. With `renewed`, it has a new error. */
+  | { readonly type: 'unread'; readonly place: string; readonly renewed?: true };
 
 /** Questions and results among which waits may have their outcomes. */
 export interface Outcomes {

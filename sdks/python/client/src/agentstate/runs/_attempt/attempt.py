@@ -104,6 +104,7 @@ class Attempt:
             retry=worker.retry,
             before_effect=self._stay.publish_questions,
             sleep=self.waits.sleep,
+            on_failure=self.unread.add,
             on_raise=self.unread.watch,
         )
         self.effects = Effects(self.parts, hooks)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from functools import cached_property
 from types import TracebackType
 from typing import Any
 
@@ -34,10 +35,19 @@ class UnreadErrors:
         """The errors of calls, with their places."""
         self._of_tasks: list[tuple[BaseException, TracebackType | None]] = []
         """The errors that have ended tasks which nothing awaited. A later ``await`` extends the traceback."""
-        self._reported: set[str] | None = None
+        self._undelivered: dict[int, tuple[str, BaseException]] = {}
+        """The new errors of functions that their calls have not raised yet, with their places, by their ids."""
+
+    def add(self, place: str, error: BaseException) -> None:
+        """A function has raised. The report of an earlier error doesn't cover this one. The caller holds the lock."""
+        self._undelivered[id(error)] = (place, error)
+        if place in self._reported:
+            self._reported.remove(place)
+            self._parts.journal.add_note({"type": "unread", "place": place, "renewed": True})
 
     def watch(self, place: str, error: BaseException) -> None:
         """A call is about to raise an error. The caller holds the lock."""
+        self._undelivered.pop(id(error), None)
         self._raised.append((place, error))
         if has_running_loop() and (task := asyncio.current_task()):
             offer_unretrieved(self)
@@ -57,8 +67,6 @@ class UnreadErrors:
         if is_interruption(error):
             return
         with parts.lock:
-            if self._reported is None:
-                self._reported = {note["place"] for note in parts.journal.notes_of("unread")}
             if (place := self._place_of(error)) in self._reported:
                 return
             if place is not None:
@@ -73,6 +81,14 @@ class UnreadErrors:
                 self.report(error)
             else:
                 self._parts.warn(f"the handler has not read the error of a branch so far: {error!r}")
+        for place, error in self._undelivered.copy().values() if is_final else ():
+            if not is_interruption(error):
+                self._parts.report(f"{place} has failed while its attempt ended", error)
+
+    @cached_property
+    def _reported(self) -> set[str]:
+        last_notes = {note["place"]: note for note in self._parts.journal.notes_of("unread")}
+        return {place for place, note in last_notes.items() if "renewed" not in note}
 
     def _unread(self) -> Iterator[BaseException]:
         yield from (error for error, traceback in self._of_tasks if error.__traceback__ is traceback)

@@ -42,6 +42,8 @@ export interface EffectHooks {
   readonly retry: StepRetry | undefined;
   readonly beforeEffect: () => Promise<void> | undefined;
   readonly sleep: (name: string, seconds: number) => Promise<void>;
+  /** Gets the place of a call and the last error of its function, before the handler does. */
+  readonly onFailure: (place: string, error: unknown) => void;
 }
 
 /** Calls with the same name in the same function repeat each other. */
@@ -162,6 +164,7 @@ export class Effects {
       const causes = this.errors.idsBehind(outcome.error);
       this.errors.add(call, outcome.error, { ...hints, task, given_up: outcome.isGivenUp || undefined });
       this.failed.set(loopOf(call), { place, effect });
+      this.hooks.onFailure(placeOf('once', name), outcome.error);
       driver.send({ type: 'finish', id, causes, outcome: { place, error: 'new' } });
     } catch (cause) {
       const problem = `the result of step ${JSON.stringify(name)} can't be stored`;

@@ -85,6 +85,8 @@ class EffectHooks(NamedTuple):
     """The retry policy of the worker."""
     before_effect: Callable[[], list[Item]]
     sleep: Callable[[bool, str, float], Awaitable[None]]
+    on_failure: Callable[[str, BaseException], None]
+    """Gets the place of a call and the last error of its function, before the handler does."""
     on_raise: Callable[[str, BaseException], None]
     """Gets the place and the error of a call, in the context of its caller."""
 
@@ -380,6 +382,7 @@ class Effects:
                 verdict = {"given_up": True} if call.is_given_up else {}
                 hints = {**self._hints_of(call.effect), **overtaking, **call.hints, **verdict}
                 call.stored_error = self._error_result(call, stored_error(error), hints)
+                self._hooks.on_failure(call.event.place, error)
             self._failed_calls[call.loop] = call
             outcome = Outcome(place_of("error", call.step.name, call.number), error="new")
             return Finish(call.event.id, outcome, self.ids_behind(error))
