@@ -149,7 +149,8 @@ class Lane:
 
     def cancel(self, call: Call, now: Moment) -> None:
         state: ErrorState = "tentative" if self.recorded_cancellation(call) else "new"
-        if not call.is_duplicate:
+        # Its task was cancelled after the delivery. While it is open, only another call can have got the value.
+        if not call.is_duplicate and call.key not in self._open:
             self._delivered.discard(call.place)
         self._end(call, "cancel", now, True)
         self._add_setback(call, now, state)
