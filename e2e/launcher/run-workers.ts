@@ -10,6 +10,17 @@ const PYTHON = path.join(SDKS, 'python/client/.venv/bin/python');
 const installPython = (): unknown =>
   execFileSync('bash', [path.join(SDKS, 'python/client/check.sh'), 'install']);
 
+/** Runs a Python program of sdks/runs with the client of this checkout, and returns its output. */
+export function runPython(file: string, input: string): string {
+  installPython();
+  return execFileSync(PYTHON, [path.join(SDKS, 'runs', file)], {
+    input,
+    encoding: 'utf8',
+    maxBuffer: Infinity,
+    env: { ...process.env, PYTHONPATH: path.join(SDKS, 'python/client/src') },
+  });
+}
+
 /** A call of a function of `once`. */
 export interface Effect {
   readonly run: string;
