@@ -339,7 +339,7 @@
   attempts:
     - - call 1 question ok; finish 1 => start 1; rest; timer 60000
       - outcome question ok => wake; timer 3000
-      - displaced => close handover
+      - displaced => close suspension true
     - - outcome question ok; call 1 question ok; displaced => deliver 1
 
 - name: a displaced handler continues if a replay would lose its other calls or its timer

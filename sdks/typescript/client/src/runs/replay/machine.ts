@@ -187,14 +187,14 @@ export class ReplayMachine {
 
   /**
    * Programs of 0.3 with one slot keep the state of their run in a module, because each wait caused a replay. That replay
-   * loses nothing if the wait is the only open call.
+   * loses nothing if the wait is the only open call. After a handover, the run would overtake the queued ones.
    */
   private onDisplaced(): void {
     const { calls } = this;
     const ready = calls.nextReady();
     const isOnlyCall = calls.open.size === 1 && !calls.work.isUnderWay && this.unstartedHolds.size === 0;
     if (ready && isWait(ready) && !ready.isStored && isOnlyCall && !this.closing)
-      this.abandon({ as: 'handover' });
+      this.abandon({ as: 'suspension', eachAnswer: true });
   }
 
   private onTimer(): void {

@@ -217,13 +217,14 @@ class ReplayMachine:
     def _on_displaced(self) -> None:
         """Programs of 0.3 with one slot keep the state of their run in a module, because each wait caused a replay.
 
-        That replay loses nothing if the wait is the only open call.
+        That replay loses nothing if the wait is the only open call. After a handover, the run would overtake the
+        queued ones.
         """
         calls = self._calls
         ready = calls.next_ready()
         is_only_call = len(calls.open) == 1 and not calls.work.is_under_way and not self._unstarted_holds
         if ready and ready.is_wait and not ready.is_stored and is_only_call and not self._closing:
-            self._abandon(Close("handover"))
+            self._abandon(Close("suspension", each_answer=True))
 
     def _on_timer(self) -> None:
         # While the handler waits for a slot, a block may already work.
