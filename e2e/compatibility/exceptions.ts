@@ -11,6 +11,8 @@ interface Exception {
 }
 
 const HISTORY_COLUMN = 'The table of `backup list` has the further column HISTORY at its end.';
+const NOTE_OF_CHILD =
+  'It lists all stored objects of a parent, which also has a note with the digest of its call.';
 const NODE_COLUMNS = 'The table of nodes in `cluster status` has further columns at its end.';
 
 export const EXCEPTIONS: readonly Exception[] = [
@@ -25,6 +27,23 @@ export const EXCEPTIONS: readonly Exception[] = [
     source: 'sdks/python/client',
     names: ['tests.test_runs > test_a_wait_for_a_run_that_was_just_sent_needs_no_first_request'],
     reason: 'It replaces a constant of the private module `runs._routes`, which has moved.',
+  },
+  {
+    release: '0.4.0',
+    source: 'sdks/python/client',
+    names: [
+      'tests.test_runs > test_case[typescript-0-a stop reaches the descendants]',
+      'tests.test_runs > test_case[sync-0-a stop reaches the descendants]',
+    ],
+    reason: NOTE_OF_CHILD,
+  },
+  {
+    release: '0.4.0',
+    source: 'e2e/sdk',
+    names: [
+      'e2e/sdk/sdk-runs.e2e.ts > with the typescript worker, which suspends after 0 s a stop reaches the descendants',
+    ],
+    reason: NOTE_OF_CHILD,
   },
   {
     release: '0.3.0',
