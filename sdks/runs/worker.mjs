@@ -27,12 +27,13 @@ const callCounts = new Map();
 
 /** An outage lasts for a number of calls in this process, or for the `first run` of a chain of retries. */
 function throwDuringOutage(run, name, outage) {
+  // `allSettled` also catches an interruption. The outcome of the function no longer counts then.
+  run.signal.throwIfAborted();
   const count = (callCounts.get(name) ?? 0) + 1;
   callCounts.set(name, count);
   if (outage === 'first run' ? run.id !== run.firstId : count > outage) return;
   const error = new Declined(`${name} is down (${process.pid}.${count})`);
-  // A stop aborts the handler, so the SDK ignores all later errors.
-  if (!run.isStopped) logError(error, 'raised');
+  logError(error, 'raised');
   throw error;
 }
 

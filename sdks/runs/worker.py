@@ -88,11 +88,11 @@ call_counts = Counter[str]()
 
 
 def raise_during_outage(run: Any, name: str, outage: Any) -> None:
+    run.raise_if_interrupted()
     call_counts[name] += 1
     if run.id == run.first_id if outage == "first run" else call_counts[name] <= outage:
         error = Declined(f"{name} is down ({os.getpid()}.{call_counts[name]})")
-        if not run.is_stopped:
-            log_error(error, "raised")
+        log_error(error, "raised")
         raise error
 
 
