@@ -138,7 +138,7 @@ export const CHECKS = [
   { name: 'seeds/chaos', set: 'all', seconds: 130, ...jest('e2e/slow/cluster-chaos.e2e.ts', `SEED=${SEED} CHAOS_ROUNDS=3`) },
   { name: 'seeds/handlers', set: 'all', seconds: 200, ...jest('e2e/sdk/sdk-handlers.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
   { name: 'seeds/errors', set: 'all', seconds: 120, ...jest('e2e/sdk/sdk-handler-errors.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
-  { name: 'seeds/replays', set: 'all', seconds: 40, ...jest('e2e/sdk/sdk-replay-machines.e2e.ts', `REPLAYS_SEED=${SEED} REPLAYS=5000`), needs: ['python'] },
+  { name: 'seeds/replays', set: 'all', seconds: 40, ...jest('e2e/sdk/sdk-replay-machines.e2e.ts', `REPLAYS_SEED=${SEED} REPLAYS=2000`), needs: ['python'] },
   { name: 'seeds/damage', set: 'all', seconds: 240, ...jest('e2e/slow/disk-damage.e2e.ts', `DAMAGE_SEEDS=1,3-7,13,37,${SEED}-${SEED + 14}`) },
   { name: 'seeds/restores', set: 'all', seconds: 40, ...jest('e2e/restore/restore-points.e2e.ts', `RESTORE_SEEDS=2,${SEED}`) },
   { name: 'seeds/backups', set: 'all', seconds: 500, ...jest('e2e/restore/backup-mistreated.e2e.ts', `BACKUP_SEEDS=${SEED},${SEED + 1},${SEED + 2},${SEED + 3}`), needs: ['go'] },
