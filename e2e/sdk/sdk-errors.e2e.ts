@@ -169,6 +169,24 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
         },
       ));
 
+    it('leaves no event that offers the earlier data of a question', () =>
+      afterFailure(
+        async ({ id, firstId, once, ask }) => {
+          await ask('approve', await once('price', () => (id === firstId ? 40 : 900)));
+          throw new RunFailed('out of stock');
+        },
+        async (runs, failed) => {
+          const { id } = await runs.wait((await runs.retry(failed.id, { fromStep: 'price' })).id);
+          const offers = [];
+          for await (const { type, data } of runs.events(id))
+            if (type === 'waiting' && offers.push([data.data, data.outcome]) === 2) break;
+          expect(offers).toEqual([
+            [40, 'unanswered'],
+            [900, undefined],
+          ]);
+        },
+      ));
+
     it('of a child names that child, which then continues from its own step', () =>
       afterFailure(
         async ({ input, once, call }) => {
