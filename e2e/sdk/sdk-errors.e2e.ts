@@ -169,6 +169,23 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
         },
       ));
 
+    it('keeps the outcome of a later child that is gone, because it may have had such marks', () =>
+      afterFailure(
+        async ({ id, firstId, input, once, call }) => {
+          if (input === 'child') return once('wire', effect('wire'), { repeat: false });
+          await once('quote', effect('quote'));
+          const result = await call('pay', 'child');
+          if (id === firstId) throw new RunFailed('out of stock');
+          return result;
+        },
+        async (runs, { id, namespace }) => {
+          const [child] = await runs.list({ parent: id });
+          await client.delete(namespace, `runs/run/${child!.id}`);
+          const successor = await finish(runs, await runs.retry(id, { fromStep: 'quote' }));
+          expect([successor.output, calls]).toEqual(['wire', ['quote', 'wire', 'quote']]);
+        },
+      ));
+
     it('leaves no event that offers the earlier data of a question', () =>
       afterFailure(
         async ({ id, firstId, once, ask }) => {

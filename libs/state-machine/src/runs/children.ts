@@ -101,6 +101,7 @@ export function startChild(threads: Threads, run: StoredRun, start: WaitStart & 
     parent: parent.id,
     parent_name: name,
     round: roundOf(threads, parent, name),
+    has_marks: parent.hasErrorRules ? false : undefined,
     root: rootId,
     depth,
     once_key: childKey(digest, parent.onceKey, name),

@@ -76,7 +76,7 @@ export function noteMarks(threads: Runs, run: StoredRun, results: readonly OnceR
   // Clients can write a chain of any length.
   for (let depth = 0; depth < LIMITS.runDepth && child?.hasErrorRules; depth++) {
     const parent: string | undefined = child.name('parent');
-    if (parent === undefined || child.isFinished || child.fields.has('has_marks')) return;
+    if (parent === undefined || child.isFinished || child.value('has_marks') !== false) return;
     threads.save(child.with({ has_marks: true }));
     child = threads.run(parent);
   }

@@ -140,7 +140,8 @@ export class RetryPlans {
     const ofChildren: DiscardOutcomes[] = [];
     for (const [name, id] of candidates) {
       const found = id === undefined ? undefined : await this.find(caller, id);
-      const hasMarks = found?.run.fields.has('has_marks') === true;
+      // A child that has expired, or is older than this field, may have had some.
+      const hasMarks = id !== undefined && found?.run.value('has_marks') !== false;
       const isLater = !found || (Number(found.run.meta['created_seq']) + 1) * ORDERS > order;
       const mayContinue = found !== undefined && (found.run.isKept || !found.run.isFinished);
       if (!hasMarks && (isLater || (name === step && !mayContinue))) children.set(name, undefined);
@@ -148,7 +149,7 @@ export class RetryPlans {
       else if (name === step)
         throw new StateError(
           'conflict',
-          `the child ${quoted(name)} has started an effect with repeat=False, and can't continue. To start over, send a run with retry_of`,
+          `the child ${quoted(name)} can't continue, and may have started an effect with repeat=False. To start over, send a run with retry_of`,
         );
       const child =
         children.get(name) === undefined || depth >= LIMITS.runDepth
