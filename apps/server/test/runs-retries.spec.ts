@@ -215,6 +215,30 @@ describe('from a step', () => {
     await expectToContinue();
   });
 
+  it('refuses a question whose answer has no position, instead of discarding all results', async () => {
+    await api.waiting('a');
+    await api.answer('a');
+    await api.object('PATCH', 'run/a', { body: { answer_orders: null } });
+    await api.report((await api.claim())[0]!, { results: [PAID], ...FAIL });
+    expect((await retryFrom('ok')).status).toBe(409);
+    expect(await results()).toMatchObject([PAID]);
+  });
+
+  it('restarts the timeout of a discarded question that a worker of 0.4 reports by its id', async () => {
+    const ask = (question: object): object => ({
+      end: { type: 'wait', questions: [{ id: 'ok', ...question }] },
+    });
+    await api.report(await api.start('a'), { results: [PAID], ...ask({ data: 1, timeout_seconds: 600 }) });
+    await api.answer('a');
+    await api.report((await api.claim())[0]!, FAIL);
+    await retryFrom('pay');
+    const [successor] = await api.claim();
+    await api.report(successor!, ask({}));
+    expect(await api.run(successor!.run.id)).toMatchObject({
+      waits_for: [{ type: 'question', until: expect.any(String) as unknown }],
+    });
+  });
+
   it('discards nothing if the retry is refused', async () => {
     await payAndFail('a');
     await api.report(await api.start('b'), { end: { type: 'done' } });

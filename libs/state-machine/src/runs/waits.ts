@@ -36,7 +36,15 @@ export function withQuestions(run: StoredRun, point: WaitPoint, nowMs: number, e
     // A worker of 0.4 sends only the id of a discarded question, and expects no event for it.
     if (run.hasErrorRules && known.get(id)?.discarded && repetition.repeats !== undefined) known.delete(id);
     const until = timeoutMs === undefined ? undefined : timeText(nowMs + timeoutMs);
-    questions.push(known.get(id) ?? { id, data: parseExactJson(dataJson), until, early, ...repetition });
+    questions.push(
+      reopened(run, known.get(id), nowMs) ?? {
+        id,
+        data: parseExactJson(dataJson),
+        until,
+        early,
+        ...repetition,
+      },
+    );
     if (timeoutMs !== undefined && !known.has(id) && run.hasStayRules) timeouts.push({ id, ms: timeoutMs });
     known.delete(id);
   }
@@ -53,6 +61,15 @@ export function withQuestions(run: StoredRun, point: WaitPoint, nowMs: number, e
       ],
     }),
   });
+}
+
+/** A discarded question has lost its timer, and a worker of 0.4 doesn't report its timeout again. */
+function reopened(run: StoredRun, question: Question | undefined, nowMs: number): Question | undefined {
+  if (!run.hasErrorRules || !question?.discarded || question.until !== undefined) return question;
+  const timeout = run.fields
+    .items('question_timeouts', isQuestionTimeout)
+    .find(({ id }) => id === question.id);
+  return timeout ? { ...question, until: timeText(nowMs + timeout.ms) } : question;
 }
 
 /** Returns the questions that have no `waiting` event yet. */

@@ -70,11 +70,13 @@ export function causesOf(run: StoredRun, results: readonly StoredResult[]): read
   return calls.map((call) => Object(call) as Cause).filter(({ name }) => isRunName(name));
 }
 
-/** Returns the order of each answer and timeout, by the id of its question. One of an SDK of 0.2 has none. */
+/** Returns the order of each answer and timeout, by the id of its question. Omits answers that were stored without one. */
 export function questionOrders(run: StoredRun): ReadonlyMap<string, number> {
   const orders = new Map(run.answerOrders.map(({ id, number }) => [id, number]));
   const ended = [...run.answers, ...run.unanswered.filter(({ timed_out: isOver }) => isOver)];
-  return new Map(ended.map(({ id, order }) => [id, order ?? orders.get(id) ?? 0]));
+  return new Map(
+    ended.flatMap(({ id, order = orders.get(id) }) => (order === undefined ? [] : [[id, order]])),
+  );
 }
 
 /** Returns the order of the first outcome of a call or of the calls inside it; `undefined` if it has none. */
