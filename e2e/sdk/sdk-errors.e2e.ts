@@ -219,11 +219,11 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
       ));
   });
 
-  it('starts no new effect before those that its version has stored', () =>
+  it('starts no effect before those that its version has stored, even one that has failed before', () =>
     afterFailure(
-      async ({ id, firstId, once }) => {
+      async ({ id, firstId, attempt, once }) => {
         await once('pay', effect('pay'));
-        if (id !== firstId) return once('ship', effect('ship'));
+        if (id !== firstId || attempt === 1) return once('ship', effect('ship', 1));
         await once('refund', effect('refund'));
         throw new RunFailed('out of stock');
       },
@@ -232,7 +232,7 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
         expect([status, error, calls]).toEqual([
           'failed',
           expect.stringMatching(/ship.*refund/),
-          ['pay', 'refund'],
+          ['pay', 'ship', 'refund'],
         ]);
       },
     ));

@@ -139,10 +139,10 @@ def test_bytes_are_returned_as_bytes(worker):
     assert worker.finish(handle).output == "c3a9"
 
 
-def test_a_version_starts_no_effect_before_the_stored_ones(url):
+def test_a_version_starts_no_effect_before_the_stored_ones_even_if_it_has_failed_before(url):
     async def handle(run):
-        if run.attempt > 1:
-            return await run.once("ship", pytest.fail)
+        if run.attempt != 2:
+            return await run.once("ship", lambda key: 1 / (run.attempt - 1))
         await run.once("refund", lambda key: None)
         raise ConnectionError
 

@@ -149,10 +149,11 @@ export class Lane {
 
   /** Returns a recorded call for which the start of a new call, or the end of the lane, must wait. */
   requiredBefore(call?: Call): Note | undefined {
-    const isRecorded = call !== undefined && this.recording.of(call.key) !== undefined;
-    if (isRecorded) return undefined;
+    const recorded = call && this.recording.of(call.key);
+    // A revoked call has neither note, and the handler may have taken another path since.
+    if (recorded?.since !== undefined || recorded?.end) return undefined;
     const [owed] = this.owed.values();
-    const noted = this.rule === 'resumed' ? undefined : (owed ?? this.recording.firstRequired());
+    const noted = recorded || this.rule === 'resumed' ? undefined : (owed ?? this.recording.firstRequired());
     return noted ?? (call && this.steps.requiredBefore(call));
   }
 

@@ -38,7 +38,7 @@ export interface CallEvent {
   readonly suspends?: boolean | undefined;
   /** A stored error records that the call was cancelled after this time. */
   readonly cancelledMs?: number;
-  /** No earlier attempt has left a trace of this effect or child, so it waits for the required steps. */
+  /** No earlier attempt has stored this effect or sent this child, so it waits for the required steps. */
   readonly isNew?: boolean;
   /** The task of a framework that makes the call. */
   readonly task?: string | undefined;

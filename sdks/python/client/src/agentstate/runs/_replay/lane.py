@@ -176,10 +176,11 @@ class Lane:
     def required_before(self, call: Call | None = None) -> Note | None:
         """Returns a recorded call for which the start of a new call, or the end of the lane, must wait."""
         is_recorded = call is not None and self.recording.has(call.key)
-        if is_recorded:
+        # A revoked call has neither note, and the handler may have taken another path since.
+        if call and ((recorded := self.recording.of(call.key)).since is not None or recorded.end):
             return None
         owed = next(iter(self._owed.values()), None)
-        noted = None if self._rule == "resumed" else owed or self.recording.first_required()
+        noted = None if is_recorded or self._rule == "resumed" else owed or self.recording.first_required()
         return noted or (self._steps.required_before(call) if call else None)
 
     def revoke_unhandled(self, causes: Sequence[int]) -> None:

@@ -60,7 +60,7 @@ class CallEvent:
     cancelled_ms: int | None = None
     """A stored error records that the call was cancelled after this time."""
     is_new: bool = False
-    """No earlier attempt has left a trace of this effect or child, so it waits for the required steps."""
+    """No earlier attempt has stored this effect or sent this child, so it waits for the required steps."""
     task: str | None = None
     """The task of a framework that makes the call."""
 

@@ -10,7 +10,7 @@ const isStoredEffect = (result: StoredResult): boolean =>
     : !result.kind && !result.discarded;
 
 export class EarlierSteps {
-  /** The places of the effects and children that have started before. */
+  /** The places of the stored effects, of the effects around those, and of the children that were sent. */
   private readonly started = new Set<string>();
   /** By the names of effects: the places of the steps that were stored inside them. */
   private readonly inner = new Map<string, string[]>();
@@ -25,7 +25,7 @@ export class EarlierSteps {
     const results = [...journal.results.values()].sort((a, b) => (a.order ?? 0) - (b.order ?? 0));
     for (const result of results) {
       const place = placeOf(result.kind === 'child' ? 'child' : 'once', result.name);
-      if (result.kind !== 'sleep') this.started.add(place);
+      if (result.kind === 'child') this.started.add(place);
       if (isStoredEffect(result)) this.add(place, result.replay);
     }
     for (const { type, name } of claimed.run.waits_for)

@@ -28,7 +28,7 @@ class EarlierSteps:
         self.version = version
         self._parts = parts
         self._started: set[str] = set()
-        """The places of the effects and children that have started before."""
+        """The places of the stored effects, of the effects around those, and of the children that were sent."""
         self._inner: dict[str, list[str]] = {}
         """By the names of effects: the places of the steps that were stored inside them."""
 
@@ -36,7 +36,7 @@ class EarlierSteps:
         journal = self._parts.journal
         for result in sorted(journal.results.values(), key=lambda result: result.get("order", 0)):
             place = place_of("child" if result.get("kind") == "child" else "once", result["name"])
-            if result.get("kind") != "sleep":
+            if result.get("kind") == "child":
                 self._started.add(place)
             if _is_stored_effect(result):
                 self._add(place, hints_of(result))
