@@ -120,6 +120,13 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
       expect([run.status, run.attempts, calls.length]).toEqual(['failed', 1, 3]);
     });
 
+    it('passes on the error of an inner effect with repeat: false, which then fails the run', async () => {
+      const run = await serve(({ once }) =>
+        once('order', () => once('charge', effect('charge', 1), { repeat: false }), { retry: QUICK }),
+      );
+      expect([run.status, run.attempts, calls.length, reported.length]).toEqual(['failed', 2, 1, 2]);
+    });
+
     it('is not multiplied by that of an enclosing effect', async () => {
       const handler: RunHandler = ({ once }) => once('outer', () => once('inner', effect('inner', 99)));
       const run = await serve(handler, { retry: { ...QUICK, attempts: 3 } });

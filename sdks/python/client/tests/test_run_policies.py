@@ -100,6 +100,15 @@ def test_a_policy_also_gives_up_on_the_error_of_an_inner_effect(worker):
     assert (run.status, run.attempts, len(worker.calls)) == ("failed", 1, 3)
 
 
+def test_a_policy_passes_on_the_error_of_an_inner_effect_that_must_not_repeat(worker):
+    async def handle(run):
+        charge = worker.effect("charge", 1)
+        await result_of(run.once("order", lambda key: run.once("charge", charge, repeat=False), retry=QUICK))
+
+    run = worker.finish(handle)
+    assert (run.status, run.attempts, len(worker.calls), len(worker.reported)) == ("failed", 2, 1, 2)
+
+
 @pytest.mark.parametrize(
     ("options", "error", "times"),
     [

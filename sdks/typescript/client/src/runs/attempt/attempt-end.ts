@@ -1,12 +1,18 @@
 // The report that an error of a handler leads to: another attempt, or the end of the run.
-import { ChildRunError, QuestionTimeoutError, RetryLater, RunFailed } from '../../errors.js';
+import {
+  ChildRunError,
+  OnceInterruptedError,
+  QuestionTimeoutError,
+  RetryLater,
+  RunFailed,
+} from '../../errors.js';
 import { STORE_A_FILE } from './calls/effects.js';
 import { type AttemptEnd, isOverQuota } from '../protocol/outbox.js';
 import type { Closing } from '../replay/messages.js';
 import { causesOf, isErrorOf, traceOf } from '../stored-errors.js';
 
 /** Another attempt would get these errors again. */
-const FINAL_ERRORS = [RunFailed, ChildRunError, QuestionTimeoutError];
+const FINAL_ERRORS = [RunFailed, ChildRunError, QuestionTimeoutError, OnceInterruptedError];
 
 /** The reason for which another attempt is in vain, besides the class of the error. */
 export type Obstacle =

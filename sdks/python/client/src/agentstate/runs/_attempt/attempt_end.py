@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Mapping
 from typing import Any, Literal, NamedTuple
 
-from ...errors import ApiError, ChildRunError, QuestionTimeoutError, RetryLater, RunFailed
+from ...errors import ApiError, ChildRunError, OnceInterruptedError, QuestionTimeoutError, RetryLater, RunFailed
 from .._replay.messages import Close
 from .._stored_errors import causes_of
 from .calls.effects import STORE_A_FILE
@@ -50,7 +50,9 @@ def end_after(error: BaseException, obstacle: Obstacle | None, hint: str = "") -
     is_final = any(isinstance(cause, RunFailed) for cause in causes) and not isinstance(error, RetryLater)
     # Another attempt would get these errors again. A handler can wrap them to request a retry.
     unwrapped = [cause for cause in causes if not any(cause is other.__cause__ for other in causes)]
-    would_recur = any(isinstance(cause, (ChildRunError, QuestionTimeoutError)) for cause in unwrapped)
+    would_recur = any(
+        isinstance(cause, (ChildRunError, QuestionTimeoutError, OnceInterruptedError)) for cause in unwrapped
+    )
     text = _trace_of(error) + hint
     if obstacle and not is_full and (obstacle.type == "unstorable" or not (is_final or would_recur)):
         text += "" if obstacle.explanation in text else obstacle.explanation

@@ -1,5 +1,5 @@
 // The errors of the calls of `once`: as the handler gets them, and as they are stored.
-import { RunFailed, RunInterrupted } from '../../../errors.js';
+import { OnceInterruptedError, RunFailed, RunInterrupted } from '../../../errors.js';
 import type { OnceOptions } from '../../context.js';
 import { ignoreIfUnhandled } from '../../fallbacks/unhandled-rejections.js';
 import type { ReplayHints, StoredResult } from '../../protocol/routes.js';
@@ -23,6 +23,7 @@ export interface FailedCall {
   /** The places of the calls inside its function. */
   readonly nested: readonly string[];
   readonly isGivenUp: boolean;
+  readonly mayRepeat: boolean;
 }
 
 export class EffectErrors {
@@ -30,6 +31,7 @@ export class EffectErrors {
   private readonly stored = new Map<number, StoredResult>();
   private readonly thrown = new Map<number, unknown>();
   private readonly dropped = new Set<number>();
+  private readonly unrepeatable = new Set<number>();
 
   constructor(
     private readonly parts: AttemptParts,
@@ -45,13 +47,15 @@ export class EffectErrors {
   }
 
   /** A function has thrown. The replay machine decides whether its error is stored. */
-  add({ id, name, number }: Call, error: unknown, replay: ReplayHints): void {
+  add({ id, name, number, repeat = true }: Call, error: unknown, replay: ReplayHints): void {
+    if (!repeat) this.unrepeatable.add(id);
     this.thrown.set(id, error);
     this.stored.set(id, { name, call: number, value: storedError(error), replay });
   }
 
   /** A call has got the error of an earlier attempt. */
   replay(call: Call, stored: StoredResult): void {
+    if (call.repeat === false) this.unrepeatable.add(call.id);
     this.stored.set(call.id, stored);
     this.thrown.set(call.id, this.rebuild(call, stored));
   }
@@ -76,10 +80,13 @@ export class EffectErrors {
   callsBehind(error: unknown): readonly FailedCall[] {
     return this.idsBehind(error).map((id) => {
       const { name, replay } = this.stored.get(id) as StoredResult;
+      const thrown = this.thrown.get(id);
+      const mayRepeat = !this.unrepeatable.has(id);
       return {
         name,
-        error: this.thrown.get(id),
-        isKept: !this.dropped.has(id),
+        error: thrown,
+        mayRepeat,
+        isKept: !this.dropped.has(id) || (!mayRepeat && thrown instanceof OnceInterruptedError),
         nested: replay?.nested ?? [],
         isGivenUp: replay?.given_up === true,
       };

@@ -194,9 +194,11 @@ export class Effects {
       const outcome = await this.outcomeOf(call, key, effect, tries);
       if ('value' in outcome || driver.isClosed || driver.owesCalls(effect.path)) return { outcome, effect };
       const { error } = outcome;
+      const inner = this.errors.callsBehind(error);
       // Otherwise, the policies of nested effects would multiply.
-      const wasGivenUp = this.errors.callsBehind(error).some(({ isGivenUp }) => isGivenUp);
-      if (wasGivenUp || !retry || !repeat || isNeverRetried(error))
+      const wasGivenUp = inner.some(({ isGivenUp }) => isGivenUp);
+      const mayRepeat = repeat && inner.every((failed) => failed.mayRepeat);
+      if (wasGivenUp || !retry || !mayRepeat || isNeverRetried(error))
         return { outcome: { error, isGivenUp: wasGivenUp }, effect };
       if (!this.retries(name, () => tries.retries(retry, error, nested)))
         return { outcome: { error, isGivenUp: true }, effect };

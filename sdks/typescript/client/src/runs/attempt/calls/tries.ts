@@ -4,6 +4,7 @@ import {
   ChildRunError,
   ConfigurationError,
   MAX_SECONDS,
+  OnceInterruptedError,
   QuestionTimeoutError,
   RetryLater,
   RunFailed,
@@ -26,7 +27,7 @@ const MAX_DELAY_SECONDS = 60;
 const JITTER = 0.25;
 const OPTIONS = ['attempts', 'delaySeconds', 'maxDelaySeconds', 'when'];
 /** Another call would get these errors again, or must not start. */
-const NEVER_RETRIED = [RunFailed, ChildRunError, QuestionTimeoutError, RunInterrupted];
+const NEVER_RETRIED = [RunFailed, ChildRunError, QuestionTimeoutError, OnceInterruptedError, RunInterrupted];
 
 export function checkedPolicy(policy: StepRetry | undefined): StepRetry | undefined {
   const given: unknown = policy;

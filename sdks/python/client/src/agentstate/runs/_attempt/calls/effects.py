@@ -74,6 +74,7 @@ class FailedCall(NamedTuple):
     is_given_up: bool
     nested: Sequence[str]
     """The places of the calls inside its function."""
+    may_repeat: bool
 
 
 class EffectHooks(NamedTuple):
@@ -174,8 +175,11 @@ class Effects:
         for call in (self._calls[id] for id in self.ids_behind(error)):
             hints = hints_of(call.stored_error)
             raised = self._parts.callers.errors[call.event]
-            is_kept = call.stored_error is not None and not call.is_dropped
-            failed.append(FailedCall(call.step.name, raised, is_kept, "given_up" in hints, hints.get("nested", ())))
+            step = call.step
+            is_marked = not step.repeat and isinstance(raised, OnceInterruptedError)
+            is_kept = is_marked or (call.stored_error is not None and not call.is_dropped)
+            nested = hints.get("nested", ())
+            failed.append(FailedCall(step.name, raised, is_kept, "given_up" in hints, nested, step.repeat))
         return failed
 
     def may_have_wrong_thread(self, error: BaseException) -> bool:
@@ -344,9 +348,11 @@ class Effects:
             is_cancelled = call.stored_error is not None
             if parts.driver.is_closed or is_cancelled or parts.driver.owes_calls(call.effect.path):
                 return False
+            inner = self.calls_behind(error)
             # Otherwise, the policies of nested effects would multiply.
-            call.is_given_up = any(inner.is_given_up for inner in self.calls_behind(error))
-        if call.is_given_up or not policy or not step.repeat or is_never_retried(error):
+            call.is_given_up = any(failed.is_given_up for failed in inner)
+        may_repeat = step.repeat and all(failed.may_repeat for failed in inner)
+        if call.is_given_up or not policy or not may_repeat or is_never_retried(error):
             return False
         try:
             seconds = tries.delay_after(policy, error)

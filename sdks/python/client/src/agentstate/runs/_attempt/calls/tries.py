@@ -11,7 +11,15 @@ import random
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from ....errors import MAX_SECONDS, ChildRunError, ConfigurationError, QuestionTimeoutError, RetryLater, RunFailed
+from ....errors import (
+    MAX_SECONDS,
+    ChildRunError,
+    ConfigurationError,
+    OnceInterruptedError,
+    QuestionTimeoutError,
+    RetryLater,
+    RunFailed,
+)
 from ....options import StepRetry
 from ..._run import checked_seconds, in_seconds, with_suffix
 from ..._stored_errors import causes_of
@@ -24,7 +32,7 @@ _MAX_DELAY_SECONDS = 60
 # A delay is up to this share longer, so that the runs of one outage don't return together.
 _JITTER = 0.25
 # Another call would get these errors again, or must not start.
-_NEVER_RETRIED = (RunFailed, ChildRunError, QuestionTimeoutError)
+_NEVER_RETRIED = (RunFailed, ChildRunError, QuestionTimeoutError, OnceInterruptedError)
 
 
 def checked_policy(policy: StepRetry | None) -> StepRetry | None:
