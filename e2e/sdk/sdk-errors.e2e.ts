@@ -193,6 +193,19 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
         },
       ));
 
+    it('is discarded without the later checkpoints of a framework', () =>
+      afterFailure(
+        async ({ id, firstId, once }) => {
+          await once('charge', effect('charge'));
+          await once('state', effect('state'), { checkpoint: true });
+          if (id === firstId) throw new RunFailed('out of stock');
+        },
+        async (runs, { id }) => {
+          const { status } = await finish(runs, await runs.retry(id, { fromStep: 'charge' }));
+          expect([status, calls]).toEqual(['done', ['charge', 'state', 'charge']]);
+        },
+      ));
+
     it('leaves no event that offers the earlier data of a question', () =>
       afterFailure(
         async ({ id, firstId, once, ask }) => {

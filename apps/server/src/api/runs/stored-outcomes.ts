@@ -6,7 +6,7 @@ export interface StoredResult {
   /** The end of its id. */
   readonly digest: string;
   readonly name: string;
-  /** `record`: the SDK or the server has stored it for itself. */
+  /** `record`: the SDK, a framework or the server has stored it for itself. */
   readonly kind: 'once' | 'error' | 'sleep' | 'child' | 'notes' | 'record';
   /** `Infinity` for the mark that an earlier retry has left. */
   readonly order: number;
@@ -36,14 +36,19 @@ interface Body {
   readonly call?: unknown;
   readonly order?: unknown;
   readonly value?: { readonly id?: unknown } | null;
-  readonly replay?: { readonly nested?: unknown; readonly notes?: unknown; readonly causes?: Causes } | null;
+  readonly replay?: {
+    readonly nested?: unknown;
+    readonly notes?: unknown;
+    readonly causes?: Causes;
+    readonly checkpoint?: unknown;
+  } | null;
 }
 
 const RECORDS: readonly unknown[] = ['successor', 'tries', 'causes'];
 
 function kindOf({ kind, call, replay }: Body): StoredResult['kind'] {
   if (kind === 'sleep' || kind === 'child') return kind;
-  if (kind === undefined) return 'once';
+  if (kind === undefined) return replay?.checkpoint === true ? 'record' : 'once';
   if (replay?.notes !== undefined || call === 'closed_sleep') return 'notes';
   return RECORDS.includes(call) ? 'record' : 'error';
 }

@@ -8,12 +8,10 @@ from contextlib import suppress
 from contextvars import copy_context
 from typing import Any
 
-from agentstate import AsyncRunContext, StepRetry
+from agentstate import AsyncRunContext
 
 # Fits into a result of 1 MiB, even if every character is escaped.
 _PART_CHARACTERS = 262_144
-# Replaces the retry policy of the worker, for which a missing part would be a failure.
-_SINGLE_TRY = StepRetry(attempts=1)
 
 
 class Progress:
@@ -46,7 +44,7 @@ class Progress:
 
         while not is_missing:
             with suppress(LookupError):
-                return await self._run.once(name, refuse, retry=_SINGLE_TRY)
+                return await self._run.once(name, refuse, checkpoint=True)
 
     async def save(self, fields: dict[str, Any], *, replace: bool = False) -> None:
         """Adds fields, or replaces all. The output so far is committed before them."""
@@ -64,7 +62,7 @@ class Progress:
             for start in range(0, len(text), _PART_CHARACTERS):
                 end = start + _PART_CHARACTERS
                 part = {"text": text[start:end], "first": start == 0, "last": end >= len(text)}
-                await self._run.once(f"run_agent/{self._parts}", lambda _: part)  # noqa: B023
+                await self._run.once(f"run_agent/{self._parts}", lambda _: part, checkpoint=True)  # noqa: B023
                 self._parts += 1
             self.fields = new
             self._run.progressed()

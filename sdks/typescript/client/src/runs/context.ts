@@ -26,6 +26,8 @@ export interface OnceOptions {
   readonly errors?: readonly (abstract new (...values: never[]) => object)[];
   /** Replaces the option `retry` of `serve`. It doesn't apply with `repeat: false`. */
   readonly retry?: StepRetry | undefined;
+  /** For frameworks: the result is a checkpoint. No retry policy applies, and a retry from a step keeps it. */
+  readonly checkpoint?: boolean;
 }
 
 /** Options of `emit`. */

@@ -273,6 +273,7 @@ class AsyncRunContext(_Context):
         errors: Sequence[type[Exception]] = (),
         thread: bool | None = None,
         retry: StepRetry | None = None,
+        checkpoint: bool = False,
     ) -> _Result:
         """Calls a function or coroutine with an idempotency key, and stores its JSON result for calls with that name.
 
@@ -283,9 +284,10 @@ class AsyncRunContext(_Context):
         A plain function runs in its own thread with ``thread=True``, and in the event loop with ``thread=False``. By
         default, it gets a thread unless its code uses asyncio or SQLite.
 
-        ``retry`` replaces that option of ``serve``. It doesn't apply with ``repeat=False``.
+        ``retry`` replaces that option of ``serve``. It doesn't apply with ``repeat=False``. ``checkpoint`` is for
+        frameworks: no retry policy applies to such a call, and a retry from a step keeps its result.
         """
-        step = Step(name, function, repeat, errors, thread, retry)
+        step = Step(name, function, repeat, errors, thread, retry, checkpoint)
         return cast(_Result, self._start(self._once(step), f"once({name!r})"))
 
     @coroutine_function
@@ -367,9 +369,10 @@ class RunContext(_Context):
         errors: Sequence[type[Exception]] = (),
         thread: bool | None = None,
         retry: StepRetry | None = None,
+        checkpoint: bool = False,
     ) -> Any:
         """Like ``AsyncRunContext.once``. The function always runs in the thread of its caller."""
-        return complete(self._once(Step(name, function, repeat, errors, thread, retry))(False))
+        return complete(self._once(Step(name, function, repeat, errors, thread, retry, checkpoint))(False))
 
     def ask(
         self, question_id: str, data: Any = None, *, timeout_seconds: _Duration | None = None, suspend: bool = False

@@ -73,6 +73,7 @@ export interface ReplayHints {
   readonly follows?: StepDuration | undefined;
   /** The step is within a function of `once`. */
   readonly inner?: true;
+  readonly checkpoint?: true;
   readonly tentative?: boolean;
   /** The task of a framework that has made the call. */
   readonly task?: string | undefined;

@@ -101,6 +101,7 @@ export class Effects {
       ...earlier.hints(),
       ...(follows && { follows }),
       ...(effects.length > 0 && { inner: true }),
+      ...(options.checkpoint && { checkpoint: true }),
     };
     const call = {
       ...options,
@@ -179,7 +180,8 @@ export class Effects {
     nested: Set<string>,
   ): Promise<{ readonly outcome: Outcome; readonly effect: Effect }> {
     const { claimed, driver, report } = this.parts;
-    const { name, number, enclosing, repeat = true, retry = this.hooks.retry } = call;
+    const { name, number, enclosing, repeat = true, checkpoint } = call;
+    const retry = checkpoint ? undefined : (call.retry ?? this.hooks.retry);
     const key = digestOf(`${claimed.once_key}/${name}`);
     const tries = new Tries(this.parts, name, number);
     const newEffect = (): Effect => ({

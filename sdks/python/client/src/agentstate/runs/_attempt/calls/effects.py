@@ -148,7 +148,8 @@ class Effects:
         with parts.lock:
             driver.raise_if_interrupted()
             nesting = {"inner": True} if driver.scopes.effects or driver.scopes.may_be_in_effect else {}
-            call.hints = {**self._hooks.earlier.hints(task), **self._pacing.take_unheeded(), **nesting}
+            role = {"checkpoint": True} if step.is_checkpoint else {}
+            call.hints = {**self._hooks.earlier.hints(task), **self._pacing.take_unheeded(), **nesting, **role}
             # The strict rule would block the call before a slower replay could restore its path.
             if call.event.is_new and self._hooks.earlier.version is not None:
                 self._starts_over(call)
@@ -343,7 +344,7 @@ class Effects:
         """Returns whether the function is called again."""
         parts = self._parts
         step = call.step
-        policy = step.retry or self._hooks.retry
+        policy = None if step.is_checkpoint else step.retry or self._hooks.retry
         with parts.lock:
             is_cancelled = call.stored_error is not None
             if parts.driver.is_closed or is_cancelled or parts.driver.owes_calls(call.effect.path):

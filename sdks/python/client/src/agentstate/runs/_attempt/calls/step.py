@@ -25,6 +25,7 @@ class Step:
     errors: Sequence[type[Exception]]
     thread: bool | None
     retry: StepRetry | None
+    is_checkpoint: bool = False
     may_have_wrong_thread: bool = False
     """The function has raised an error that the default choice of its thread may have caused."""
     _is_cancelled: bool = False
