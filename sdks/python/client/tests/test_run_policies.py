@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 import uuid
 from datetime import timedelta
 
 import pytest
 from nodes import until
-from serving import ENDS, finished, pool
+from serving import DEADLINE, ENDS, finished, pool
 
 import agentstate
 from agentstate import StepRetry
@@ -178,6 +179,27 @@ def test_the_output_of_a_failed_call_counts_only_until_a_loop_repeats_it(url):
         await run.ask("approve")
 
     assert finished(url, handle, suspend_after_seconds=0)[1] == ["try 2"]
+
+
+def test_the_error_of_a_function_whose_caller_was_cancelled_is_reported(url):
+    has_started, is_cancelled = threading.Event(), threading.Event()
+
+    def mail(key):
+        has_started.set()
+        is_cancelled.wait(DEADLINE)
+        raise ConnectionError
+
+    async def handle(run):
+        task = asyncio.ensure_future(run.once("mail", mail, thread=True))
+        await asyncio.to_thread(has_started.wait, DEADLINE)
+        task.cancel()
+        await asyncio.wait([task])
+        is_cancelled.set()
+
+    with agentstate.Client(url) as client:
+        worker = Worker("AsyncClient", 600, url, client)
+        assert worker.finish(handle, retry_delay=timedelta(0), ttl_seconds=timedelta(minutes=5)).status == "done"
+    assert len(worker.reported) == 1
 
 
 def test_the_error_of_a_task_that_nobody_awaits_is_reported(url):

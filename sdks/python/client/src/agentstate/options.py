@@ -243,20 +243,20 @@ class ServeOptions(TypedDict, total=False):
 
     agent: str | None
     """Serves the runs of this agent. Default: those without an agent. Excludes a mapping of handlers."""
-    timeout_seconds: float | None
+    timeout_seconds: float | timedelta | None
     """A run fails after this much time as ``running``, or after its own limit if that is lower. Default: none."""
-    drain_seconds: float
+    drain_seconds: float | timedelta
     """The longest wait for running effects and steps, after a shutdown or the end of their handler. Default 20."""
-    suspend_after_seconds: float | None
+    suspend_after_seconds: float | timedelta | None
     """A handler that waits this long without a new call is suspended, and replayed after its wait. With 0, every wait
     causes a replay, which is useful in tests. Default: ``AGENTSTATE_SUSPEND_AFTER_SECONDS``, or 60."""
     max_staying: int
     """The number of waiting handlers in memory. Beyond it, the oldest leaves, and is replayed later. Default 250."""
-    ttl_seconds: float
+    ttl_seconds: float | timedelta
     """Seconds after which another worker continues the runs of a worker that died. Default 15."""
     max_attempts: int
     """The number of failed attempts without progress after which a run fails. Default 5."""
-    retry_delay: float
+    retry_delay: float | timedelta
     """Seconds before the first retry after an error. The delay doubles with each retry, up to 5 minutes. Default 1."""
     retry: StepRetry | None
     """The retry policy of the effects that have none of their own. Default: none."""

@@ -27,7 +27,7 @@ from .._jobs import Flag, Job, Timers
 from .._protocol.gate import Gate
 from .._protocol.outbox import Outbox
 from .._protocol.routes import ClaimedRun, Outcomes, Routes
-from .._run import checked_name, checked_seconds, child_fields
+from .._run import checked_name, checked_seconds, in_seconds, child_fields
 from .._slots import Slots
 from .lease_loop import LeaseLoop
 from .news import News
@@ -259,11 +259,11 @@ class Worker:
         if self._news:
             self._news.begin_claim()
         agents = [*self._handlers]
-        options, delay = self._options, self._options.get("retry_delay")
+        options, delay = self._options, in_seconds(self._options.get("retry_delay"))
         claim = {
             "owner": options.get("owner") or f"{socket.gethostname()}-{os.getpid()}",
             "limit": min(room, _CLAIM_LIMIT),
-            "ttl": ttl_of({"ttl_seconds": options.get("ttl_seconds", 15)}),
+            "ttl": ttl_of({"ttl_seconds": in_seconds(options.get("ttl_seconds", 15)) or 0}),
             # A server of 0.3 refuses ``agents``.
             **({"agent": agents[0]} if len(agents) == 1 else {"agents": agents}),
             "timeout_seconds": self._timeout_seconds,

@@ -300,6 +300,8 @@ class Effects:
             if error is None:
                 break
             if not self._retries(call, tries, error):
+                if call.stored_error and isinstance(error, Exception) and not isinstance(error, RunInterrupted):
+                    parts.report(f"step {step.name!r} has failed after its caller was cancelled", error)
                 with parts.lock:
                     return self._failed(call, error, overtaking())
         with parts.lock:
