@@ -98,10 +98,10 @@ export class Effects {
     const startMs = performance.now();
     const follows = this.pacing.takeUnheeded();
     const hints: ReplayHints = {
-      ...earlier.hints(),
+      // A checkpoint can outlast the steps before it, so no version requires it.
+      ...(options.checkpoint ? { checkpoint: true } : earlier.hints()),
       ...(follows && { follows }),
       ...(effects.length > 0 && { inner: true }),
-      ...(options.checkpoint && { checkpoint: true }),
     };
     const call = {
       ...options,

@@ -148,8 +148,9 @@ class Effects:
         with parts.lock:
             driver.raise_if_interrupted()
             nesting = {"inner": True} if driver.scopes.effects or driver.scopes.may_be_in_effect else {}
-            role = {"checkpoint": True} if step.is_checkpoint else {}
-            call.hints = {**self._hooks.earlier.hints(task), **self._pacing.take_unheeded(), **nesting, **role}
+            # A checkpoint can outlast the steps before it, so no version requires it.
+            role = {"checkpoint": True} if step.is_checkpoint else self._hooks.earlier.hints(task)
+            call.hints = {**role, **self._pacing.take_unheeded(), **nesting}
             # The strict rule would block the call before a slower replay could restore its path.
             if call.event.is_new and self._hooks.earlier.version is not None:
                 self._starts_over(call)
