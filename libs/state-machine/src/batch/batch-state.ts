@@ -113,10 +113,6 @@ export class BatchState {
     this.rules = readRules(reader);
   }
 
-  get rulesVersion(): number {
-    return this.rules;
-  }
-
   get indexesRuns(): boolean {
     return this.rules >= Rules.budget;
   }

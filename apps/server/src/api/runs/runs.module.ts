@@ -4,7 +4,6 @@ import { ClaimsModule } from '../claims/claims.module';
 import { WritesModule } from '../writes/writes.module';
 import { LiveRuns } from './live-runs';
 import { NewsController } from './news.controller';
-import { RetryPlans } from './retry-plans';
 import { RunListsController } from './run-lists.controller';
 import { RunReads } from './run-reads';
 import { RunsController } from './runs.controller';
@@ -13,6 +12,6 @@ import { WorkersController } from './workers.controller';
 @Module({
   imports: [AuthModule, ClaimsModule, WritesModule],
   controllers: [RunsController, RunListsController, WorkersController, NewsController],
-  providers: [RetryPlans, LiveRuns, RunReads],
+  providers: [LiveRuns, RunReads],
 })
 export class RunsModule {}

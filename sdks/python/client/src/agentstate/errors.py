@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import builtins
-from datetime import timedelta
 from typing import Any, Literal
 
 # The longest time to live, delay or timeout: 100 years.
@@ -201,8 +200,7 @@ class RunFailed(AgentStateError):
 class RetryLater(AgentStateError):
     """A handler raises it to fail its attempt, and to set the delay of the retry."""
 
-    def __init__(self, seconds: float | timedelta) -> None:
-        seconds = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
+    def __init__(self, seconds: float) -> None:
         if not isinstance(seconds, (int, float)) or not 0 <= seconds <= MAX_SECONDS:
             raise ConfigurationError(f"the delay of a retry is {seconds!r}; use 0 seconds to 100 years")
         self.seconds = seconds

@@ -3,8 +3,8 @@ import { randomId } from '../ids.js';
 import type { ClientParts, Namespace } from '../namespace.js';
 import { Pages } from '../pages.js';
 import type { CallOptions } from '../request-options.js';
-import type { ChildOptions, RunHandler, RunHandlers, WorkerRunContext } from './context.js';
-import { type PendingRun, type RunJson, runOf, RunRoutes } from './protocol/routes.js';
+import type { ChildOptions, RunHandler, RunHandlers } from './context.js';
+import { type PendingRun, type RunJson, runOf, RunRoutes } from './routes.js';
 import {
   checkedDelay,
   checkedName,
@@ -15,8 +15,8 @@ import {
   type RunStatus,
   STATUSES,
 } from './run.js';
-import type { ServeOptions } from './worker/turn.js';
-import { Worker } from './worker/worker.js';
+import type { ServeOptions } from './turn.js';
+import { Worker } from './worker.js';
 
 /** Options of `client.runs`. */
 export interface RunsOptions {
@@ -63,12 +63,6 @@ export interface WaitOptions {
   readonly timeoutSeconds?: number;
   /** Aborts the wait, which throws the signal's reason. */
   readonly signal?: AbortSignal;
-}
-
-/** Options of `retry`. */
-export interface RetryRunOptions {
-  /** Discards the outcome of the call with this name, and all later ones. Repeated effects keep their keys. */
-  readonly fromStep?: string | undefined;
 }
 
 /** Options of `events`. */
@@ -245,11 +239,10 @@ export class Runs<Input = unknown, Output = unknown> {
 
   /**
    * Returns the run that continues a failed one after its stored results, and sends it if there is none yet. Throws
-   * `ConflictError` if the run has another status, or if continuing could repeat an effect or would get a stored error again.
+   * `ConflictError` if the run has another status, or if continuing could repeat an effect.
    */
-  async retry(id: string, { fromStep }: RetryRunOptions = {}): Promise<Run<Input, Output>> {
-    const step = fromStep === undefined ? undefined : checkedName('name of a step', fromStep);
-    return this.runOf(await this.single.retry(id, step));
+  async retry(id: string): Promise<Run<Input, Output>> {
+    return this.runOf(await this.single.retry(id));
   }
 
   /**
@@ -265,9 +258,7 @@ export class Runs<Input = unknown, Output = unknown> {
    * agent, such as `{ chat, research }`, it serves them all with one `concurrency`. With a pattern, namespaces take turns.
    */
   async serve(
-    handler:
-      | RunHandler<Input, Output, WorkerRunContext<Input>>
-      | RunHandlers<Input, Output, WorkerRunContext<Input>>,
+    handler: RunHandler<Input, Output> | RunHandlers<Input, Output>,
     options: ServeOptions = {},
   ): Promise<void> {
     await new Worker(this.routes, handler, options).serve();

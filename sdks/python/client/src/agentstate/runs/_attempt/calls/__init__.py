@@ -1,1 +1,0 @@
-"""The effects and waits of a handler."""

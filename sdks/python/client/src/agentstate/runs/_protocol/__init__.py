@@ -1,1 +1,0 @@
-"""The requests of callers and workers to the server."""

@@ -1,1 +1,0 @@
-"""A worker: its claims, its watches, and its turn on each thread."""

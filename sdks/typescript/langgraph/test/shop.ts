@@ -1,1 +1,0 @@
-../../openai-agents/test/shop.ts
