@@ -42,6 +42,10 @@ function poolTests(): void {
     await once('pay', () => ++payments);
     if (input === 'call') return call('lookup', 'LookupError: no index', { agent: 'lookup' });
     if (input === 'ask') return ask('approve', 'Refund?');
+    if (input === 'clean up')
+      return once('ship', () => (isDown ? Promise.reject(new Error('503')) : 'Shipped.')).finally(() =>
+        once('release', () => null),
+      );
     if (input === 'sleep') return sleep('nap', 7_200);
     if (input === 'reply' || !isDown) return 'Paid.';
     throw new RunFailed(traceback(String(input)));
@@ -124,6 +128,20 @@ function poolTests(): void {
     await ui.shows('Retried 1 of 1 run.', dialog());
     const runs = client.runs(`${prefix}a`);
     expect(await runs.wait((await runs.get('root')).successor!)).toMatchObject({ output: 'Found.' });
+  });
+
+  it('offers to retry from the step whose stored error has failed a run', async () => {
+    await settle('a', 'one', 'clean up');
+    await signIn('runs?status=failed');
+    await ui.click('link', 'one');
+    isDown = false;
+    await ui.click('button', 'Retry…');
+    await ui.click('button', 'Retry 1 run');
+    await ui.click('button', 'Retry 1 run from the failed step');
+    await ui.shows('Retried 1 of 1 run.', dialog());
+    const runs = client.runs(`${prefix}a`);
+    const { output } = await runs.wait((await runs.get('one')).successor!);
+    expect([output, payments]).toEqual(['Shipped.', 1]);
   });
 
   it('counts failures that it has not read, and reads them on request', async () => {

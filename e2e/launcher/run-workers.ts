@@ -2,15 +2,37 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
 
 const SDKS = path.join(__dirname, '../../sdks');
 const PYTHON = path.join(SDKS, 'python/client/.venv/bin/python');
+
+const installPython = (): unknown =>
+  execFileSync('bash', [path.join(SDKS, 'python/client/check.sh'), 'install']);
+
+/** Runs a Python program of sdks/runs with the client of this checkout, and returns its output. */
+export function runPython(file: string, input: string): string {
+  installPython();
+  return execFileSync(PYTHON, [path.join(SDKS, 'runs', file)], {
+    input,
+    encoding: 'utf8',
+    maxBuffer: Infinity,
+    env: { ...process.env, PYTHONPATH: path.join(SDKS, 'python/client/src') },
+  });
+}
 
 /** A call of a function of `once`. */
 export interface Effect {
   readonly run: string;
   readonly name: string;
   readonly key: string;
+}
+
+/** A function has raised an error, a script has caught it, or `onError` has got it. */
+export interface Sighting {
+  /** The message, which is unique: `{name} is down ({process id}.{number of the call})`. */
+  readonly error: string;
+  readonly as: 'raised' | 'caught' | 'reported';
 }
 
 interface Options {
@@ -21,6 +43,7 @@ interface Options {
   readonly agent?: string;
   readonly slots?: number;
   readonly suspendAfterSeconds?: number;
+  readonly version?: string;
   /** The SDKs of another release. Its processes and those of this checkout take turns. */
   readonly otherSdks?: string;
 }
@@ -28,6 +51,7 @@ interface Options {
 /** A process with the scripted worker of sdks/runs. `async` and `sync` are the two clients of Python. */
 export class RunWorker {
   readonly effects: Effect[] = [];
+  readonly sightings: Sighting[] = [];
   process: ChildProcess;
   private starts = 0;
 
@@ -35,7 +59,7 @@ export class RunWorker {
     readonly name: 'typescript' | 'async' | 'sync',
     private readonly options: Options,
   ) {
-    if (name !== 'typescript') execFileSync('bash', [path.join(SDKS, 'python/client/check.sh'), 'install']);
+    if (name !== 'typescript') installPython();
     this.process = this.spawn();
   }
 
@@ -47,6 +71,23 @@ export class RunWorker {
     return code;
   }
 
+  /** Replaces the process whenever it has logged the next number of effects, until the work is over. */
+  async replaceDuring<Result>(
+    work: Promise<Result>,
+    signal: 'SIGTERM' | 'SIGKILL',
+    effectCounts: readonly number[],
+  ): Promise<Result> {
+    let isOver = false;
+    const end = (): unknown => (isOver = true);
+    work.then(end, end);
+    for (const effectCount of effectCounts) {
+      const total = this.effects.length + effectCount;
+      while (!isOver && this.effects.length < total) await delay(1);
+      if (!isOver) await this.replace(signal);
+    }
+    return work;
+  }
+
   private spawn(): ChildProcess {
     const {
       endpoints,
@@ -56,6 +97,7 @@ export class RunWorker {
       agent,
       slots = 3,
       suspendAfterSeconds = '',
+      version,
       otherSdks = SDKS,
     } = this.options;
     const sdks = this.starts++ % 2 === 0 ? otherSdks : SDKS;
@@ -75,11 +117,16 @@ export class RunWorker {
         ...process.env,
         SLOTS: `${slots}`,
         AGENTSTATE_SUSPEND_AFTER_SECONDS: `${suspendAfterSeconds}`,
+        AGENTSTATE_WORKER_VERSION: version,
         PYTHONPATH: path.join(sdks, 'python/client/src'),
       },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
-    createInterface(child.stdout).on('line', (line) => this.effects.push(JSON.parse(line) as Effect));
+    createInterface(child.stdout).on('line', (line) => {
+      const logged = JSON.parse(line) as Effect | Sighting;
+      if ('error' in logged) this.sightings.push(logged);
+      else this.effects.push(logged);
+    });
     return child;
   }
 }

@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { setTimeout as delay } from 'node:timers/promises';
 import { SeededStream } from '#testkit';
 import { Client, type Run, type RunEvent, type Runs, validOutput } from '../../sdks/typescript/client/src';
 import { Scratch } from '../../tools/launcher/scratch';
@@ -55,6 +54,7 @@ describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (see
       unwinding: true,
       races: name !== 'sync',
       plainWork: false,
+      errors: false,
       ...changes,
     };
     return Array.from({ length: HANDLERS }, (_, at) => generateHandler(random, `${at}`, 2, may));
@@ -82,14 +82,9 @@ describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (see
     scratch.keep({ stop: () => Promise.resolve(worker.process.kill('SIGKILL')) });
     const runs = new Client(url, { token: null }).runs(ns);
     const sent = await Promise.all(scripts.map((script, at) => runs.send(`${at}`, script, { metadata })));
-    let isOver = false;
-    const all = Promise.all(sent.map((run) => outcomeOf(runs, run))).finally(() => (isOver = true));
-    for (let left = signal ? REPLACEMENTS : 0; left > 0; left--) {
-      const count = worker.effects.length + 1 + random.below(12);
-      while (!isOver && worker.effects.length < count) await delay(1);
-      if (!isOver) await worker.replace(signal!);
-    }
-    const outcomes = await all;
+    const all = Promise.all(sent.map((run) => outcomeOf(runs, run)));
+    const effectCounts = Array.from({ length: signal ? REPLACEMENTS : 0 }, () => 1 + random.below(12));
+    const outcomes = await (signal ? worker.replaceDuring(all, signal, effectCounts) : all);
     // All lines of a process have been read after its end.
     worker.process.kill('SIGKILL');
     await once(worker.process, 'close');

@@ -1,5 +1,5 @@
 import { Client, type OutputEvent, type RunContext } from '../../sdks/typescript/client/src';
-import { RunRoutes } from '../../sdks/typescript/client/src/runs/routes';
+import { RunRoutes } from '../../sdks/typescript/client/src/runs/protocol/routes';
 import { Scratch } from '../../tools/launcher/scratch';
 import { servedRun } from '../launcher/served-run';
 

@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, type RunContext, type RunHandler, type Runs } from '../../sdks/typescript/client/src';
-import { Journal } from '../../sdks/typescript/client/src/runs/journal';
+import { Journal } from '../../sdks/typescript/client/src/runs/attempt/journal';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
 import { servedRun, whileServing } from '../launcher/served-run';

@@ -307,7 +307,7 @@
         send: z,
         input: [call: { name: child, input: [call: { name: grandchild, input: [], agent: below z }] }],
       }
-    - { objects: [tags: { state: waiting }, tags: { paused: wait }] }
+    - { objects: [tags: { state: waiting }, body: { name: agentstate.notes }, tags: { paused: wait }] }
     - { until: z, agent: below z, result: { status: queued } }
     - { stop: z }
     - { until: z, agent: below z, result: { status: stopped } }

@@ -102,13 +102,13 @@
 
 - name: a replay continues if a semaphore has only changed the order, but not if a branch was slow
   attempts:
-    - - call 1 once a; call 2 once b => start 1; start 2
+    - - call 1 once a; call 2 once b batch=1 => start 1; start 2
       - finish 2 once b; finish 1 once a => deliver 2; deliver 1
     - - outcome once a; outcome once b; call 1 once a => rest; timer 3000
       - timer; awake; call 2 once b => wake; timer 60000; deliver 1; deliver 2
       - call 3 once new => start 3
     - - outcome once a; outcome once b; call 1 once a => rest; timer 3000
-      - timer; awake; end => wake; timer 60000; deliver 1; close stuck the outcome of once b once a
+      - timer; awake; end => wake; timer 60000; deliver 1; close stuck the call of once b once a
 
 - name: a deploy may add a wait before a parallel step
   attempts:
@@ -179,7 +179,7 @@
 
 - name: a stuck tool also gets an outcome that may release its missing call
   attempts:
-    - - call 1 once a lane="/t"; call 2 once b lane="/t" => start 1; start 2
+    - - call 1 once a lane="/t"; call 2 once b lane="/t" batch=1 => start 1; start 2
       - finish 2 once b; finish 1 once a => deliver 2; deliver 1
     - - outcome once a; outcome once b; call 1 once a lane="/t" => rest; timer 3000
       - timer => wake; timer 60000
@@ -290,3 +290,69 @@
   attempts:
     - - call 1 once pay; call 2 once pay => start 1
       - finish 1 once pay => deliver 1; deliver 2
+
+- name: a new effect waits until the handler has reached the steps of its version
+  attempts:
+    - - step once pay isRequired=true calledMs=2000; outcome once pay =>
+      - call 1 once mail isNew=true => rest; timer 6000
+      - call 2 once pay => wake; timer 60000
+      - awake => start 1; deliver 2
+    - - step once refund isRequired=true; outcome once refund =>
+      - call 1 once ship isNew=true => rest; timer 3000
+      - timer => close divergence once refund once ship
+
+- name: a required step delays neither a wait, nor an effect that has started before, nor another task
+  attempts:
+    - - step once pay isRequired=true; call 1 sleep nap; call 2 once mail => start 1; start 2
+    - - step once pay isRequired=true task="a" =>
+      - call 1 once mail isNew=true task="b" lane="/b" => start 1
+      - call 2 once ship isNew=true task="a" lane="/a" =>
+
+- name: a step of another version delays nothing
+  attempts:
+    - - step once pay; outcome once pay; call 1 once mail isNew=true => start 1
+
+- name: the steps inside a function that is not called again count as reached
+  attempts:
+    - - step once order isRequired=true; step once pay isRequired=true; outcome once order; outcome once pay =>
+      - call 1 once order => deliver 1
+      - call 2 once mail isNew=true => rest; timer 3000
+      - skip once pay; awake => wake; timer 60000; start 2
+
+- name: a replay may leave out a call of a batch, unless its version has stored that call or it changes the path
+  attempts:
+    - - call 1 once cached; call 2 once stock => start 1; start 2
+      - finish 1 once cached; finish 2 once stock => deliver 1; deliver 2
+    - - step once cached; step once stock; outcome once stock; call 1 once stock => rest; timer 3000
+      - timer; awake => wake; timer 60000; deliver 1
+      - call 2 once ship isNew=true => start 2
+    - - step once cached isRequired=true; step once stock; outcome once stock; call 1 once stock => rest; timer 3000
+      - timer; awake => wake; timer 60000; deliver 1
+      - call 2 once ship isNew=true => rest; timer 3000
+      - timer => close divergence once cached once ship
+    - - step once cached; step once stock; step once refund; outcome once stock; call 1 once stock => rest; timer 3000
+      - timer; awake => wake; timer 60000; deliver 1
+      - call 2 once ship isNew=true => rest; timer 3000
+      - timer => close divergence once refund once ship
+
+- name: a displaced handler is replayed if a wait is its only open call
+  attempts:
+    - - call 1 question ok; finish 1 => start 1; rest; timer 60000
+      - outcome question ok => wake; timer 3000
+      - displaced => close suspension true
+    - - outcome question ok; call 1 question ok; displaced => deliver 1
+
+- name: a displaced handler continues if a replay would lose its other calls or its timer
+  attempts:
+    - - call 1 question ok; call 2 sleep day; finish 1; finish 2 => start 1; start 2; rest; timer 60000
+      - outcome question ok => wake; timer 3000
+      - displaced; awake => deliver 1; rest; timer 60000
+    - - call 1 question ok; finish 1 => start 1; rest; timer 60000
+      - call 2 once remind => wake; timer 60000
+      - displaced; awake => start 2
+
+- name: a repeated call needs no note, even if another call with its name was cancelled
+  notes: ["open once pay\n2", outcome once pay, "cancel once pay\n2"]
+  attempts:
+    - - outcome once pay; call 1 once pay; call 2 once pay => deliver 1
+      - cancel 2; call 3 once pay => keep 2 true; deliver 3

@@ -8,6 +8,7 @@ import {
   QuestionTimeoutError,
   RetryLater,
   RunFailed,
+  RunInterrupted,
 } from '#client';
 
 const [endpoints, namespace, owner, ttl, attempts, agent] = process.argv.slice(2);
@@ -16,6 +17,26 @@ const client = new Client({ endpoints, token: null, followLeader: false });
 class Declined extends Error {}
 
 const log = (run, name, key) => process.stdout.write(`${JSON.stringify({ run: run.id, name, key })}\n`);
+/** Only the errors of outages are logged. Their messages are unique. */
+function logError(error, as) {
+  if (error instanceof Error && error.message.includes(' is down ('))
+    process.stdout.write(`${JSON.stringify({ error: error.message, as })}\n`);
+}
+
+const callCounts = new Map();
+
+/** An outage lasts for a number of calls in this process, or for the `first run` of a chain of retries. */
+function throwDuringOutage(run, name, outage) {
+  // `allSettled` also catches an interruption. The outcome of the function no longer counts then.
+  run.signal.throwIfAborted();
+  const count = (callCounts.get(name) ?? 0) + 1;
+  callCounts.set(name, count);
+  if (outage === 'first run' ? run.id !== run.firstId : count > outage) return;
+  const error = new Declined(`${name} is down (${process.pid}.${count})`);
+  logError(error, 'raised');
+  throw error;
+}
+
 const effect = (run, name) => (key) => {
   log(run, name, key);
   return run.attempt;
@@ -72,27 +93,53 @@ const STEPS = {
   async stumble(run, name) {
     STEPS.fail(run, await STEPS.once(run, name.replace('#', run.attempt)));
   },
-  async effect(run, { name, ms = 0, steps = [], fails }) {
-    const result = await run.once(name, async (key) => {
+  async effect(run, { name, ms = 0, steps = [], fails, outage, retry }) {
+    const work = async (key) => {
       log(run, name, key);
       const results = await perform(run, steps);
       await sleep(ms);
       if (fails) throw new Declined(name);
+      if (outage) throwDuringOutage(run, name, outage);
       return [name, ...results];
-    });
+    };
+    const result = await run.once(
+      name,
+      work,
+      retry && { retry: { attempts: retry[0], delaySeconds: retry[1] } },
+    );
     log(run, name, 'stored');
     return result;
   },
-  all: (run, branches) => Promise.all(branches.map((steps) => perform(run, steps))),
+  /** `Promise.all` catches all errors but the first. */
+  all(run, branches) {
+    const started = branches.map((steps) => perform(run, steps));
+    const all = Promise.all(started);
+    all.catch((first) => {
+      for (const branch of started) branch.catch((error) => error === first || logError(error, 'caught'));
+    });
+    return all;
+  },
+  spawn: (run, steps) => run.spawn(() => perform(run, steps)),
+  /** Nothing awaits this branch. */
+  stray: (run, steps) => void perform(run, steps),
   async settled(run, branches) {
     const results = await Promise.allSettled(branches.map((steps) => perform(run, steps)));
+    for (const { reason } of results) logError(reason, 'caught');
     return results.map(({ value = 'failed' }) => value);
   },
+  /** An error in `finally` replaces the first one, which the script has thereby caught. */
   async cleanup(run, [steps, last]) {
+    let first;
     try {
       return await perform(run, steps);
+    } catch (error) {
+      first = error;
+      throw error;
     } finally {
-      await perform(run, last);
+      await perform(run, last).catch((error) => {
+        if (!(error instanceof RunInterrupted)) logError(first, 'caught');
+        throw error;
+      });
     }
   },
   /** An effect uses a resource, which the handler closes when a parallel branch throws. */
@@ -143,6 +190,7 @@ const STEPS = {
       return await perform(run, steps);
     } catch (error) {
       if (![Declined, QuestionTimeoutError, ChildRunError].some((kind) => error instanceof kind)) throw error;
+      logError(error, 'caught');
       return [error.constructor.name, ...(await perform(run, fallback))];
     }
   },
@@ -172,5 +220,5 @@ await client.runs(namespace).serve((run) => perform(run, run.input), {
     retryDelayMs: 1,
   },
   signal: stop.signal,
-  onError: () => undefined,
+  onError: (error) => logError(error, 'reported'),
 });

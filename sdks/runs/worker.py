@@ -10,6 +10,7 @@ import signal
 import sys
 import threading
 import time
+from collections import Counter
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -71,6 +72,28 @@ async def pause(ms: float) -> None:
 
 class Declined(Exception):
     pass
+
+
+def log_error(error: BaseException | None, seen_as: str) -> None:
+    if " is down (" in str(error):
+        os.write(1, json.dumps({"error": str(error), "as": seen_as}).encode() + b"\n")
+
+
+def catch_later_error(first: BaseException, future: Any) -> None:
+    if not future.cancelled() and future.exception() is not first:
+        log_error(future.exception(), "caught")
+
+
+call_counts = Counter[str]()
+
+
+def raise_during_outage(run: Any, name: str, outage: Any) -> None:
+    run.raise_if_interrupted()
+    call_counts[name] += 1
+    if run.id == run.first_id if outage == "first run" else call_counts[name] <= outage:
+        error = Declined(f"{name} is down ({os.getpid()}.{call_counts[name]})")
+        log_error(error, "raised")
+        raise error
 
 
 class Steps:
@@ -186,24 +209,51 @@ class Steps:
             await pause(given.get("ms", 0))
             if given.get("fails"):
                 raise Declined(given["name"])
+            if "outage" in given:
+                raise_during_outage(self.run, given["name"], given["outage"])
             return [given["name"], *results]
 
-        value = await result(self.run.once(given["name"], plain(function)))
+        options = {}
+        if retry := given.get("retry"):
+            options["retry"] = agentstate.StepRetry(attempts=retry[0], delay_seconds=retry[1])
+        value = await result(self.run.once(given["name"], plain(function), **options))
         self.log(given["name"], "stored")
         return value
 
-    def all(self, branches: Any) -> Any:
-        return all_of([branch(self.perform(steps)) for steps in branches])
+    async def all(self, branches: Any) -> Any:
+        futures = [branch(self.perform(steps)) for steps in branches]
+        try:
+            return await all_of(futures)
+        except Exception as first:
+            for future in futures:
+                future.add_done_callback(partial(catch_later_error, first))
+            raise
+
+    def spawn(self, steps: Any) -> None:
+        self.run.spawn(plain(partial(self.perform, steps)))
+
+    def stray(self, steps: Any) -> None:
+        branch(self.perform(steps))
 
     async def settled(self, branches: Any) -> Any:
         futures = await done_among([branch(self.perform(steps)) for steps in branches])
+        for future in futures:
+            log_error(future.exception(), "caught")
         return ["failed" if future.exception() else future.result() for future in futures]
 
     async def cleanup(self, given: Any) -> Any:
+        first = None
         try:
             return await self.perform(given[0])
+        except Exception as error:
+            first = error
+            raise
         finally:
-            await self.perform(given[1])
+            try:
+                await self.perform(given[1])
+            except (Declined, agentstate.ChildRunError):
+                log_error(first, "caught")
+                raise
 
     async def step(self, name: str, function: Any) -> Any:
         return await result(self.run.once(name, plain(function)))
@@ -265,6 +315,7 @@ class Steps:
         try:
             return await self.perform(given[0])
         except (Declined, agentstate.QuestionTimeoutError, agentstate.ChildRunError) as error:
+            log_error(error, "caught")
             return [type(error).__name__, *await self.perform(given[1])]
 
 
@@ -275,9 +326,8 @@ async def handle(run: Any) -> list[Any]:
 def serve(handler: Any, **more: Any) -> Any:
     more["concurrency"] = int(os.environ.get("SLOTS", 3))
     limits = {"ttl_seconds": int(ttl), "max_attempts": int(attempts), "retry_delay": 0.001, "drain_seconds": 5}
-    return client.runs(namespace).serve(
-        handler, owner=owner, agent=next(iter(agent), None), on_error=lambda *_: None, **limits, **more
-    )
+    more["on_error"] = lambda error, *_: log_error(error, "reported")
+    return client.runs(namespace).serve(handler, owner=owner, agent=next(iter(agent), None), **limits, **more)
 
 
 async def main() -> None:

@@ -1,4 +1,5 @@
 // @ts-check
+import { readFileSync } from 'node:fs';
 import { NODE_FLAGS } from '../runner/step.mjs';
 
 /** @import { ProgramName } from './programs.mjs' */
@@ -65,6 +66,33 @@ const types = (name, project) =>
 /** @type {(rules: string, folders: string) => string} */
 const cruise = (rules, folders) => `${BIN}/depcruise --config=tools/lint/${rules}.cjs ${folders}`;
 
+/** @type {{ name: string, onlyManual?: boolean }[]} */
+const RELEASES = JSON.parse(readFileSync(new URL('releases.json', import.meta.url), 'utf8'));
+const MANUALS = tests('e2e/compatibility/manuals.e2e.ts');
+const PUBLIC_TESTS = tests('e2e/compatibility/public-tests.e2e.ts');
+
+/**
+ * The parts of a release that run with today's server and SDKs.
+ * @type {Omit<Check, 'set'>[]}
+ */
+// prettier-ignore
+const RELEASE_PARTS = [
+  { name: 'manual', seconds: 200, ...MANUALS, needs: ['curl', 'git', 'nats-server', 'openssl', 'python'] },
+  { name: 'e2e', seconds: 1400, ...PUBLIC_TESTS, needs: ['chromium', 'git', 'nats-server', 'openssl', 'python'] },
+  { name: 'python', seconds: 1300, ...PUBLIC_TESTS, needs: ['git', 'nginx', 'openssl', 'postgres', 'python'] },
+  { name: 'typescript', seconds: 700, ...PUBLIC_TESTS, needs: ['git', 'postgres'] },
+];
+
+/** @type {(release: (typeof RELEASES)[number]) => Check[]} */
+const checksOf = ({ name, onlyManual }) =>
+  RELEASE_PARTS.filter((part) => part.name === 'manual' || !onlyManual).map((part) => ({
+    ...part,
+    name: `released/${name}/${part.name}`,
+    alias: `released/${name}`,
+    set: 'all',
+    command: `RELEASE=${name} RELEASE_PART=${part.name} ${part.command}`,
+  }));
+
 /** @type {Check[]} */
 // prettier-ignore
 export const CHECKS = [
@@ -109,6 +137,8 @@ export const CHECKS = [
   { name: 'seeds/full-disks', set: 'all', seconds: 200, command: `${SIMULATOR} --seed ${SEED} --seeds 48 --full-disks` },
   { name: 'seeds/chaos', set: 'all', seconds: 130, ...jest('e2e/slow/cluster-chaos.e2e.ts', `SEED=${SEED} CHAOS_ROUNDS=3`) },
   { name: 'seeds/handlers', set: 'all', seconds: 200, ...jest('e2e/sdk/sdk-handlers.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
+  { name: 'seeds/errors', set: 'all', seconds: 120, ...jest('e2e/sdk/sdk-handler-errors.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
+  { name: 'seeds/replays', set: 'all', seconds: 40, ...jest('e2e/sdk/sdk-replay-machines.e2e.ts', `REPLAYS_SEED=${SEED} REPLAYS=2000`), needs: ['python'] },
   { name: 'seeds/damage', set: 'all', seconds: 240, ...jest('e2e/slow/disk-damage.e2e.ts', `DAMAGE_SEEDS=1,3-7,13,37,${SEED}-${SEED + 14}`) },
   { name: 'seeds/restores', set: 'all', seconds: 40, ...jest('e2e/restore/restore-points.e2e.ts', `RESTORE_SEEDS=2,${SEED}`) },
   { name: 'seeds/backups', set: 'all', seconds: 500, ...jest('e2e/restore/backup-mistreated.e2e.ts', `BACKUP_SEEDS=${SEED},${SEED + 1},${SEED + 2},${SEED + 3}`), needs: ['go'] },
@@ -119,6 +149,7 @@ export const CHECKS = [
   { name: 'simulations/long', set: 'all', seconds: 200, ...tests('libs/testkit/src/simulator/(regional-simulation|distant-watches|home-regions|lease-reads).spec.ts') },
   { name: 'upgrade', set: 'all', seconds: 160, ...tests('e2e/release/rolling-upgrade.e2e.ts'), needs: ['git', 'python'] },
   { name: 'docs', set: 'all', seconds: 370, ...tests('tools/docs/.*.e2e.ts'), needs: ['curl', 'nats-server', 'openssl', 'python'] },
+  ...RELEASES.flatMap(checksOf),
 
   // Slow variations of features that the gate tests, too.
   { name: 'more/cluster', alias: 'e2e', set: 'all', seconds: 400, ...tests('e2e/(cluster/(cluster-(membership|rolling)|.*-versions)|regions/(regions-.*|nats-regions)|node/shards).e2e.ts'), needs: ['nats-server', 'openssl'] },

@@ -170,3 +170,79 @@ it('counts a successor towards the quota, but not its repetition', async () => {
   await api.configure({ quota: { objects: 3 } });
   expect(await successorOf('a')).toBe(id);
 });
+
+it('refuses retry_of while a successor is unfinished', async () => {
+  await payAndFail('a');
+  const id = await successorOf('a');
+  const refused = await api.send('b', { retry_of: 'a' });
+  expect([refused.status, refused.text]).toEqual([409, expect.stringContaining(id)]);
+  await api.call('POST', `runs/${id}/stop`);
+  expect((await api.send('b', { retry_of: 'a' })).json()).toMatchObject({ retry_of: 'a' });
+});
+
+it('lets a thread take a run as soon as its waiting run was stopped', async () => {
+  await api.staying('a');
+  expect((await api.send('b', { if_busy: 'reject' })).status).toBe(409);
+  await api.call('POST', 'runs/a/stop');
+  const sent = await api.send('b', { if_busy: 'reject', retry_of: 'a' });
+  expect(sent.json()).toMatchObject({ status: 'queued' });
+});
+
+describe('from a step', () => {
+  const retryFrom = (step: unknown): Promise<TestResponse> =>
+    api.call('POST', 'runs/a/retry', { from_step: step });
+
+  async function results(): Promise<object[]> {
+    const response = await api.call('GET', 'objects?prefix=runs/result/&limit=1000');
+    return response.json<{ body: object }[]>().map(({ body }) => body);
+  }
+
+  it('discards more results than one commit can, and keeps the earlier ones', async () => {
+    const claimed = await api.start('a');
+    const steps = Array.from({ length: 600 }, (_, at) => ({ name: `step ${at}`, value: at }));
+    await api.report(claimed, { results: [PAID, ...steps], ...FAIL });
+    const { id } = (await retryFrom('step 0')).json<{ id: string }>();
+    expect((await retryFrom('pay')).json()).toMatchObject({ id });
+    const bodies = await results();
+    expect(bodies.filter((body) => 'value' in body)).toMatchObject([PAID]);
+    expect(bodies.filter((body) => 'discarded' in body)).toHaveLength(600);
+  });
+
+  it('refuses an unknown or invalid step, and changes nothing', async () => {
+    await payAndFail('a');
+    expect([(await retryFrom('ship')).status, (await retryFrom(7)).status]).toEqual([409, 400]);
+    await retry('a');
+    await expectToContinue();
+  });
+
+  it('refuses a question whose answer has no position, instead of discarding all results', async () => {
+    await api.waiting('a');
+    await api.answer('a');
+    await api.object('PATCH', 'run/a', { body: { answer_orders: null } });
+    await api.report((await api.claim())[0]!, { results: [PAID], ...FAIL });
+    expect((await retryFrom('ok')).status).toBe(409);
+    expect(await results()).toMatchObject([PAID]);
+  });
+
+  it('restarts the timeout of a discarded question that a worker of 0.4 reports by its id', async () => {
+    const ask = (question: object): object => ({
+      end: { type: 'wait', questions: [{ id: 'ok', ...question }] },
+    });
+    await api.report(await api.start('a'), { results: [PAID], ...ask({ data: 1, timeout_seconds: 600 }) });
+    await api.answer('a');
+    await api.report((await api.claim())[0]!, FAIL);
+    await retryFrom('pay');
+    const [successor] = await api.claim();
+    await api.report(successor!, ask({}));
+    expect(await api.run(successor!.run.id)).toMatchObject({
+      waits_for: [{ type: 'question', until: expect.any(String) as unknown }],
+    });
+  });
+
+  it('discards nothing if the retry is refused', async () => {
+    await payAndFail('a');
+    await api.report(await api.start('b'), { end: { type: 'done' } });
+    expect((await retryFrom('pay')).status).toBe(409);
+    expect(await results()).toMatchObject([PAID]);
+  });
+});

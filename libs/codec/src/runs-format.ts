@@ -12,6 +12,7 @@ const ACTIONS: Readonly<Record<RunAction['type'], true>> = {
   answer: true,
   stop: true,
   retry: true,
+  discard: true,
   terminate: true,
   align: true,
 };

@@ -81,6 +81,8 @@ export interface ErrorExtras {
   readonly conflict_count?: number;
   /** The author of the first answer to a question. */
   readonly by?: string | null;
+  /** The call whose stored error a retry would get again. */
+  readonly from_step?: string;
   /** The node whose disk has no room for a copy, and the free space that it lacks. */
   readonly node_id?: string;
   readonly missing_bytes?: number;

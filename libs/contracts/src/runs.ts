@@ -57,6 +57,7 @@ export type RunAction =
   | AnswerRun
   | StopRun
   | RetryRun
+  | DiscardOutcomes
   | TerminateRuns
   | AlignRuns;
 
@@ -93,6 +94,8 @@ export interface WorkerSettings {
   readonly timeoutMs?: number | undefined;
   /** The tag of the outcomes that the worker watches. Only such a worker can keep a waiting handler in memory. */
   readonly listener?: string | undefined;
+  /** Whether the worker has room for a run that may have killed its workers. Absent if it doesn't keep those apart. */
+  readonly takesSuspect?: boolean | undefined;
 }
 
 export function agentsOf({
@@ -239,6 +242,28 @@ export interface StopRun {
 export interface RetryRun {
   readonly type: 'retry';
   readonly id: string;
+  /** All commands `discard` of this retry were applied. */
+  readonly isFromStep?: true | undefined;
+}
+
+/** Removes outcomes of a failed run, so that its successor repeats their calls. The result is the run's object. */
+export interface DiscardOutcomes {
+  readonly type: 'discard';
+  readonly id: string;
+  /** Only in the first command of a retry. */
+  readonly plan?: DiscardPlan | undefined;
+  /** The ends of the ids of results. One with a name becomes the mark of that effect, and any other is deleted. */
+  readonly results: readonly { readonly digest: string; readonly name?: string | undefined }[];
+}
+
+/** The changes that the successor of a run gets. */
+export interface DiscardPlan {
+  /** The name of the first discarded call, and the order from which on outcomes are discarded. */
+  readonly step: string;
+  readonly order: number;
+  readonly questions: readonly string[];
+  /** `id` is the name of a child. With `run`, that run continues; otherwise, the child starts over. */
+  readonly children: readonly { readonly id: string; readonly run?: string | undefined }[];
 }
 
 /** Stops all runs of a thread at once, and fences their worker. */

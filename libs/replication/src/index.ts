@@ -76,7 +76,7 @@ export { StateDeleted } from './group/damaged-groups';
 export { StateCorruption, Unreadable } from './group/state-corruption';
 export { UncertainInstall } from './group/uncertain-install';
 export { readRaftFrame } from './peers/raft-frame';
-export { COMMAND_LEVEL, ENCODED_VECTORS_LEVEL, SCALING_LEVEL } from './protocol/levels';
+export { COMMAND_LEVEL, ENCODED_VECTORS_LEVEL, RUN_ERRORS_LEVEL, SCALING_LEVEL } from './protocol/levels';
 export { NO_SETTINGS, type NamespaceSettings, type NodeDocument } from './cluster/documents';
 export type {
   CheckpointParts,

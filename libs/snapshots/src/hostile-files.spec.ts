@@ -69,11 +69,11 @@ describe('an exported snapshot', () => {
     expect(() => readExported(disk, `${FOLDER}/changed`)).toThrow(SnapshotCorruption);
   });
 
-  test('has version 2 in its frame and its manifest, and 6 in its parts, so that earlier readers refuse it', async () => {
+  test('has version 2 in its frame and its manifest, and 7 in its parts, so that earlier readers refuse it', async () => {
     const file = Buffer.from((await exported(() => undefined)).contents(`${FOLDER}/valid`));
     expect(file.readUInt32BE(8)).toBe(2);
     expect(file.toString('latin1', HEAD_BYTES)).toMatch(/^agentstate-snapshots 2 /);
-    expect(file.readUInt32BE(file.indexOf('ASSNAP') + 8)).toBe(6);
+    expect(file.readUInt32BE(file.indexOf('ASSNAP') + 8)).toBe(7);
   });
 
   test('with two snapshots is rejected', async () => {

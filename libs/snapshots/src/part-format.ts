@@ -4,7 +4,7 @@ import type { SnapshotPart } from '#replication';
 import { expectPart, expectSnapshotId } from './record-rules';
 
 /** Byte layout of a part's file; FORMAT.md explains every number. */
-export const PART_FORMAT_VERSION = 6;
+export const PART_FORMAT_VERSION = 7;
 export const PREAMBLE_BYTES = 16;
 export const BLOCK_HEADER_BYTES = 20;
 /** Maximum block length: far above any real one, and low enough to detect a corrupt length field. */

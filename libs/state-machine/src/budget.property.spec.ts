@@ -11,7 +11,7 @@ import {
   sha256,
   strandedRuns,
 } from '#testkit';
-import { ApplyBatch, Rules, stateDigest, withLabelRows } from './index';
+import { ApplyBatch, NEWEST_RULES, stateDigest, withLabelRows } from './index';
 
 /**
  * Goal: no command takes much more than its share of work, whatever the state is, and the work that it leaves is completed
@@ -26,7 +26,7 @@ jest.setTimeout(300_000);
 const base = new MeteredGroup();
 let crowded: CrowdedState;
 beforeAll(() => {
-  base.succeed({ kind: 'rules', version: Rules.budget });
+  base.succeed({ kind: 'rules', version: NEWEST_RULES });
   crowded = crowd(base, new SeededStream(SEED));
 });
 

@@ -119,16 +119,18 @@ export { labelRows, withLabelRows } from './rows/label-rows';
 export { matchesWholeThreads, mayMatchRuns } from './runs/filters';
 export { missingRun } from './runs/callers';
 export { countRuns, hasUnfinishedRuns, NO_RUNS, oldestDueMs, type RunCounts } from './runs/census';
-export { readRules, Rules } from './rows/rules-row';
+export { NEWEST_RULES, readRules, Rules } from './rows/rules-row';
 export {
   abandonedQueues,
   candidateOf,
+  countAbandoned,
   countRunning,
   type FreeQueue,
   freeQueuesFrom,
   nextFirstQueue,
   queueSignals,
 } from './runs/free-queues';
+export { ORDERS } from './runs/runs-commit';
 export { hasRunIndex } from './runs/index-backfill';
 export { NO_AGENT } from './rows/run-index';
 export { isWorkOfRun } from './runs/work-of-run';

@@ -1,7 +1,7 @@
 import { encodeCommand } from '#codec';
 import type { Command, LogIndex, PutOperation, Term } from '#contracts';
 import { listOf, MemoryStateStore, sha256 } from '#testkit';
-import { ApplyBatch, Rules, stateDigest } from './index';
+import { ApplyBatch, NEWEST_RULES, Rules, stateDigest } from './index';
 
 /**
  * Goal: a command that never looks at its budget, and exceeds it, is rejected whole, and the replica continues. Method: the
@@ -63,5 +63,5 @@ it('applies a commit of 0.3 that exceeds the budget', () => {
 });
 
 it('stops at rules that it lacks', () => {
-  expect(() => applyAll([{ kind: 'rules', version: Rules.budget + 1 }])).toThrow('upgrade this node');
+  expect(() => applyAll([{ kind: 'rules', version: NEWEST_RULES + 1 }])).toThrow('upgrade this node');
 });

@@ -14,7 +14,7 @@ const INCARNATION_FILE = 'incarnation';
  * with every change of the log, the commands or the rows: an earlier release would mistake them for corruption.
  * Each value needs an entry in {@link RELEASES}.
  */
-const FORMAT = 8;
+const FORMAT = 9;
 /** Format 1 had no checksum. */
 const FORMAT_WITHOUT_CHECKSUM = 1;
 /** Two releases have written this format. Only the later one creates {@link OWNER_FILE}, at every start. */

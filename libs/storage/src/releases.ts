@@ -20,5 +20,6 @@ export const RELEASES: ReadonlyMap<number, Release> = new Map([
   [5, { name: '0.1.0 (commit 902c2d48)', section: 'From 902c2d48 (format 4)' }],
   [6, { name: '0.2.0', section: 'From 0.2.0 (format 5)' }],
   [7, { name: '0.3.0', section: 'From 0.3.0 (format 6)' }],
-  [8, { name: '0.4.0' }],
+  [8, { name: '0.4.0', section: 'From 0.4.0 (format 7)' }],
+  [9, { name: '0.5.0' }],
 ]);

@@ -17,7 +17,8 @@ const EXPECTED: Record<string, { readonly release: string; readonly section: str
   4: { release: '0.1.0 (commit 902c2d48)', section: 'From 902c2d48 (format 4)' },
   5: { release: '0.2.0', section: 'From 0.2.0 (format 5)' },
   6: { release: '0.3.0', section: 'From 0.3.0 (format 6)' },
-  7: { release: '0.4.0', section: null },
+  7: { release: '0.4.0', section: 'From 0.4.0 (format 7)' },
+  8: { release: '0.5.0', section: null },
 };
 
 const release = (dataDir: string, ...more: string[]): ReturnType<typeof runCommand> =>
@@ -70,7 +71,7 @@ test.each<[string, (dataDir: string) => string | void]>([
   ['checksum mismatch', (dataDir) => edit(dataDir, 'node-1', 'node-2')],
   ['invalid content', (dataDir) => edit(dataDir, '{', '')],
   ['invalid content', (dataDir) => edit(dataDir, '"format": 7', '"format": 0')],
-  ['by a release later than 0.4.0', (dataDir) => edit(dataDir, '"format": 7', '"format": 99')],
+  ['by a release later than 0.5.0', (dataDir) => edit(dataDir, '"format": 7', '"format": 99')],
 ])('error %#: %s', async (message, prepare) => {
   const dataDir = newFolder('6');
   const given = prepare(dataDir) ?? dataDir;

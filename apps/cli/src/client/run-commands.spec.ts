@@ -109,6 +109,23 @@ describe('runs retry', () => {
     expect(retried()).toEqual(['/v1/t%2Fa/runs/b/retry']);
   });
 
+  it('replaces a refused run by the next older one under a limit', async () => {
+    const changed = (hour: number): object => ({ updated_at: `2026-11-23T${hour}:00:00.000Z` });
+    script(
+      [runOf('a'), runOf('b', changed(10)), runOf('c', changed(11))],
+      { status: 409, code: 'conflict' },
+      runOf('next'),
+    );
+    await node.run(['runs', 'retry', 't/a', '--limit', '1', '--yes']);
+    expect(retried()).toEqual(['/v1/t%2Fa/runs/c/retry', '/v1/t%2Fa/runs/b/retry']);
+  });
+
+  it('passes the step to retry from', async () => {
+    script(runOf('a'), runOf('next'));
+    await node.run(['runs', 'retry', 't/a', 'a', '--from-step', 'charge', '--yes']);
+    expect(JSON.parse(node.received[1]!.body)).toEqual({ from_step: 'charge' });
+  });
+
   it('lets a refused run start over with its idempotency keys', async () => {
     script(runOf('next'));
     await node.run(['runs', 'send', 't/a', 'thread', '1', '--retry-of', 'a']);

@@ -27,7 +27,7 @@ const RETRY_HELP = `  $ agentstate runs retry 't/eu/*' --agent chat --since 2026
 
 Without ids, it retries all failed runs that match the options. A successor continues after the stored effects of its run.
 A failed child is retried through its root, and runs that have a successor are skipped, so it is safe to repeat the command.
-The exit code is 1 if a run was refused.
+A refused run doesn't count towards --limit. The exit code is 1 if a run was refused.
 `;
 
 export function runsCommand(terminal: Terminal): Command {
@@ -161,6 +161,10 @@ function retryCommand(terminal: Terminal): Command {
     ['failed'],
   )
     .argument('[ids...]', 'ids of the runs (default: the failed runs that match the options)')
+    .option(
+      '--from-step <name>',
+      'discard the outcome of this call and all later ones, and repeat those calls',
+    )
     .option('--yes', 'do not ask')
     .addHelpText('after', RETRY_HELP)
     .action(async (ns: string, ids: readonly string[], options: RetryOptions) => {

@@ -17,6 +17,7 @@ import { printJson } from './printing';
 
 export interface RetryOptions extends ConnectionOptions, ListRunsOptions {
   readonly yes?: true;
+  readonly fromStep?: string;
 }
 
 interface RunName {
@@ -26,6 +27,8 @@ interface RunName {
 
 interface Plan {
   readonly roots: readonly RunName[];
+  /** The runs beyond the limit, the latest first. Each replaces a refused one, which would otherwise use up every batch. */
+  readonly reserve: readonly RunName[];
   /** The number of runs that are skipped, for each reason. */
   readonly skipped: ReadonlyMap<string, number>;
 }
@@ -50,18 +53,20 @@ export async function retryRuns(
   { ns, ids }: { readonly ns: string; readonly ids: readonly string[] },
   options: RetryOptions,
 ): Promise<void> {
-  const { roots, skipped } = await planOf(client, ns, ids, options);
+  const { roots, reserve, skipped } = await planOf(client, ns, ids, options);
   for (const [reason, count] of skipped) terminal.err(`skipped ${counted(count, 'run')}: ${reason}\n`);
   await confirm(terminal, options, roots);
   let refused = 0;
-  for (const { namespace, id } of roots) {
+  const tried = [...roots];
+  for (const { namespace, id } of tried) {
     const name = oneLine(keyOf({ namespace, id }));
     try {
-      const { id: successor } = await client.runs(namespace).retry(id);
+      const { id: successor } = await client.runs(namespace).retry(id, { fromStep: options.fromStep });
       if (forPeople(options, terminal)) terminal.out(`${name} continues as ${oneLine(successor)}\n`);
       else printJson(terminal, { namespace, id, successor });
     } catch (error) {
       if (!isRefusal(error)) throw error;
+      tried.push(...reserve.slice(refused, refused + 1));
       refused++;
       const { code, detail = '' } = error.problem;
       terminal.err(`refused ${name}: ${oneLine(detail)} (${code})\n`);
@@ -69,7 +74,7 @@ export async function retryRuns(
         printJson(terminal, { namespace, id, successor: null, code, detail });
     }
   }
-  const result = `retried ${roots.length - refused} of ${counted(roots.length, 'run')}`;
+  const result = `retried ${tried.length - refused} of ${counted(tried.length, 'run')}`;
   if (refused > 0) throw new CommandFailure(`${result}; ${refused} refused`);
   terminal.err(roots.length > 0 ? `${result}\n` : 'no runs to retry\n');
 }
@@ -78,9 +83,11 @@ async function planOf(
   client: Client,
   ns: string,
   ids: readonly string[],
-  filter: ListRunsOptions,
+  { limit, ...filter }: ListRunsOptions,
 ): Promise<Plan> {
-  const listed = ids.length > 0 ? [] : await failedRuns(client, ns, filter);
+  // A retry is a change of its run. So the server's limit would select the same runs again when the command is repeated.
+  const failed = ids.length > 0 ? [] : await client.runs(ns).list({ ...filter, status: 'failed' });
+  const listed = limit === undefined ? failed : failed.filter(({ successor }) => !successor);
   const known = new Map<string, Run | undefined>(
     listed.map((run) => [keyOf({ namespace: run.namespace ?? ns, id: run.id }), run]),
   );
@@ -105,16 +112,11 @@ async function planOf(
     // If a named run can't be retried, the server gives the reason.
     else roots.set(keyOf({ namespace, id }), { namespace, id });
   }
-  return { roots: [...roots.values()], skipped };
-}
-
-/** A retry is a change of its run. So the server's limit would select the same runs again when the command is repeated. */
-async function failedRuns(client: Client, ns: string, { limit, ...filter }: ListRunsOptions): Promise<Run[]> {
-  const all = await client.runs(ns).list({ ...filter, status: 'failed' });
-  if (limit === undefined) return all;
-  const open = all.filter(({ successor }) => !successor);
-  const latest = new Set(open.sort((a, b) => b.updatedAt.localeCompare(a.updatedAt)).slice(0, limit));
-  return all.filter((run) => latest.has(run));
+  const all = [...roots.values()];
+  const changedAt = (root: RunName): string => known.get(keyOf(root))?.updatedAt ?? '';
+  const reserve = all.toSorted((a, b) => changedAt(b).localeCompare(changedAt(a))).slice(limit ?? all.length);
+  const beyondLimit = new Set(reserve);
+  return { roots: all.filter((root) => !beyondLimit.has(root)), reserve, skipped };
 }
 
 function undefinedIfAbsent(error: unknown): undefined {

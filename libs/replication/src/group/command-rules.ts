@@ -20,6 +20,7 @@ import {
   type StreamOperation,
   type WriteCommand,
 } from '#contracts';
+import { Rules } from '#state-machine';
 import { tooLarge, upgradePending } from '../errors';
 import type { CopyWork } from '../protocol/disk-reports';
 import {
@@ -41,6 +42,7 @@ import {
   REMOVALS_LEVEL,
   REWINDS_LEVEL,
   RULES_LEVEL,
+  RUN_ERRORS_LEVEL,
   STAYS_LEVEL,
   STREAMS_LEVEL,
 } from '../protocol/levels';
@@ -160,7 +162,12 @@ const COMMAND_RULES: CommandRules = {
   ownership: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'node' },
   import: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader', copies: moveStep },
   dropNamespace: { level: FIRST_LEVEL, grows: false, needs: 'readyLeader', sender: 'leader' },
-  rules: { level: RULES_LEVEL, grows: false, needs: 'leader', sender: 'leader' },
+  rules: {
+    level: ({ version }) => (version > Rules.budget ? RUN_ERRORS_LEVEL : RULES_LEVEL),
+    grows: false,
+    needs: 'leader',
+    sender: 'leader',
+  },
   snapshot: { level: FIRST_LEVEL, grows: false, needs: 'leader', sender: 'node' },
 };
 
@@ -273,7 +280,8 @@ function levelOfWrite({ operations, merge }: WriteCommand): number {
 }
 
 function levelOfRuns({ action }: RunsCommand): number {
-  if (action.type === 'retry') return RULES_LEVEL;
+  if (action.type === 'discard') return RUN_ERRORS_LEVEL;
+  if (action.type === 'retry') return action.isFromStep ? RUN_ERRORS_LEVEL : RULES_LEVEL;
   if (action.type === 'claim' && action.listener !== undefined) return STAYS_LEVEL;
   return action.type === 'report' && action.reports.some(needsListener) ? STAYS_LEVEL : RUNS_LEVEL;
 }

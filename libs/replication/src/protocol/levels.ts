@@ -2,7 +2,7 @@
  * The highest level of commands that this release can apply; 1 if a node's document has none. A replica stops at an
  * entry that it can't read, so a node uses a feature only once the document of every node has the feature's level.
  */
-export const COMMAND_LEVEL = 10;
+export const COMMAND_LEVEL = 11;
 
 /** Supported by every release. */
 export const FIRST_LEVEL = 1;
@@ -71,3 +71,6 @@ export const DOWNLOADS_LEVEL = 10;
 export const CHECKPOINTS_LEVEL = 10;
 /** Groups have the index of runs, on which pools, lists across namespaces and `max_running` rely. */
 export const RUN_INDEX_LEVEL = 10;
+
+/** Runs count the deaths of their workers, and a retry can discard outcomes. */
+export const RUN_ERRORS_LEVEL = 11;

@@ -113,6 +113,10 @@ export class BatchState {
     this.rules = readRules(reader);
   }
 
+  get rulesVersion(): number {
+    return this.rules;
+  }
+
   get indexesRuns(): boolean {
     return this.rules >= Rules.budget;
   }

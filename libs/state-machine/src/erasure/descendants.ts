@@ -23,6 +23,7 @@ type Version = Pick<ChangeRow, 'id' | 'labels' | 'createdSeq'>;
 
 interface Step {
   readonly erasureId: number;
+  readonly rules: number;
   readonly marks: Marks;
   readonly digest: Digest;
   readonly spend: (bytes: number) => void;
@@ -96,15 +97,16 @@ export class Descendants {
 
   /** The tag `parent` is not enough: a run of another user may have had the same id. */
   private includesChild({ parent }: Tags, json: () => Uint8Array): boolean {
-    const { marks, digest, spend } = this.step;
+    const { marks, digest, spend, rules } = this.step;
     if (parent === undefined || !this.hasMarks) return false;
     const keys = marks.members(this.scoped(`keys of ${RUN_IDS.run}${parent}`), RUNS_PER_ID);
     if (keys.length === 0) return false;
     const bytes = json();
     spend(bytes.length + LOOKUP_BYTES * keys.length);
-    const child = StoredRun.parse(bytes);
+    const child = StoredRun.parse(bytes, { rules });
     const name = child?.name('parent_name') ?? '';
-    if (!child || !keys.some((key) => childKey(digest, key, name) === child.key)) return false;
+    const round = child?.hasErrorRules ? child.count('round') : 0;
+    if (!child || !keys.some((key) => childKey(digest, key, name, round) === child.key)) return false;
     this.mark(`thread ${threadDigest(digest, child.thread)}`);
     return true;
   }

@@ -91,6 +91,7 @@ export class RowErasureStep {
     this.descendants = new Descendants(
       {
         erasureId: erasure.id,
+        rules: state.rulesVersion,
         marks: this.marks,
         digest: state.digest,
         spend: (bytes) => this.spend(bytes),

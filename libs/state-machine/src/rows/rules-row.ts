@@ -11,7 +11,11 @@ export const Rules = {
   runs: 1,
   /** Each entry has a budget; see docs/adr/0210-commit-budget.md. */
   budget: 2,
+  /** Runs count the deaths of their workers, and a retry can discard outcomes; see docs/adr/0275-errors-in-handlers.md. */
+  runErrors: 3,
 } as const;
+
+export const NEWEST_RULES = Rules.runErrors;
 
 const RULES_KEY = Uint8Array.of(Table.rules);
 
@@ -24,7 +28,7 @@ export function hasRunRules(reader: StateReader): boolean {
 }
 
 export function writeRules(rows: Overlay, version: number): void {
-  if (version > Rules.budget)
+  if (version > NEWEST_RULES)
     throw new Error(`a newer release wrote it (rules of version ${version}); upgrade this node`);
   rows.put(RULES_KEY, Uint8Array.of(version));
 }

@@ -2,7 +2,7 @@ import { type Applied, type OperationResult, RUN_IDS, type RunAction, type RunsC
 import { rejected } from '../rows/rejection';
 import { Rules } from '../rows/rules-row';
 import type { Steps } from '../store/steps';
-import { answer, endAll, missingRun, retry, type RunOutcome, send } from './callers';
+import { answer, discard, endAll, missingRun, retry, type RunOutcome, send } from './callers';
 import { claim, EVENTS_ARE_LOST } from './claim';
 import { alignEvents } from './events';
 import { restoreForkedRun } from './invariant';
@@ -39,10 +39,12 @@ function perform(threads: Threads, action: RunAction): readonly Result[] | Appli
       return resultsOf(send(threads, action));
     case 'answer':
     case 'retry':
+    case 'discard':
     case 'stop': {
       const run = threads.run(action.id);
       if (!run) return rejected('not_found', missingRun(action.id));
-      if (action.type === 'retry') return resultsOf(retry(threads, run));
+      if (action.type === 'retry') return resultsOf(retry(threads, run, action));
+      if (action.type === 'discard') return resultsOf(discard(threads, run, action));
       return resultsOf(action.type === 'stop' ? threads.stop(run) : answer(threads, run, action));
     }
     case 'terminate': {

@@ -1,8 +1,18 @@
 // The transitions that the callers of runs request. Each checks everything before its first change.
 import { utf8Length } from '#codec';
-import { type AnswerRun, type Applied, LIMITS, parseExactJson, RUN_IDS, type SendRun } from '#contracts';
+import {
+  type AnswerRun,
+  type Applied,
+  type DiscardOutcomes,
+  LIMITS,
+  parseExactJson,
+  type RetryRun,
+  RUN_IDS,
+  type SendRun,
+} from '#contracts';
 import { rejected } from '../rows/rejection';
-import { markRepeated } from './failures';
+import { discardOutcomes } from './discards';
+import { liveSuccessorOf, markRepeated } from './failures';
 import { hasOutcome } from './results';
 import { withAnswer } from './stays';
 import { StoredRun, timeText, untilMs } from './stored-run';
@@ -36,14 +46,23 @@ export function send(threads: Threads, action: SendRun): RunOutcome {
     );
   const earlier = retryOf === undefined ? undefined : threads.run(retryOf);
   if (retryOf !== undefined && !earlier) return rejected('not_found', missingRun(retryOf));
-  if (earlier?.isFinished === false)
+  if (earlier?.isFinished === false && !(earlier.thread === thread && isStoppedWaiting(earlier)))
     return rejected(
       'conflict',
       `run ${quoted(earlier.id)} is ${earlier.status}; only a finished run can be retried`,
     );
+  const successor =
+    earlier?.hasErrorRules && earlier.isFinished ? liveSuccessorOf(commit, earlier) : undefined;
+  if (earlier && successor !== undefined)
+    return rejected(
+      'conflict',
+      `run ${quoted(earlier.id)} is being continued by ${quoted(successor)}; wait for that run, or stop it`,
+    );
 
   const { ids } = threads.queue(thread);
-  const busy = ifBusy === 'reject' ? ids.find((one) => threads.isUnfinished(one, thread)) : undefined;
+  const isBusy = (one: string): boolean =>
+    threads.isUnfinished(one, thread) && !(commit.hasErrorRules && isStoppedWaiting(threads.run(one)));
+  const busy = ifBusy === 'reject' ? ids.find(isBusy) : undefined;
   if (busy !== undefined)
     return rejected(
       'thread_busy',
@@ -69,6 +88,11 @@ export function send(threads: Threads, action: SendRun): RunOutcome {
   return threads.create(StoredRun.create(id, fields, { ...action, agent, metadataJson }));
 }
 
+/** Such a run is `running` only until its worker has ended the handler. For a caller, the stop has freed its thread. */
+function isStoppedWaiting(run: StoredRun | undefined): boolean {
+  return run?.hasErrorRules === true && run.stopMs < Infinity;
+}
+
 function fullThread(thread: string): Applied {
   return rejected(
     'thread_busy',
@@ -77,36 +101,65 @@ function fullThread(thread: string): Applied {
 }
 
 /** Returns the successor of a failed run, and sends it if there is none. */
-export function retry(threads: Threads, run: StoredRun): RunOutcome {
-  const { id, status, thread } = run;
-  const refused = (reason: string): Applied => rejected('conflict', `run ${quoted(id)} ${reason}`);
+export function retry(threads: Threads, run: StoredRun, { isFromStep }: RetryRun): RunOutcome {
   const successor = threads.run(successorId(threads.commit, run));
   if (run.isFinished && successor?.key === run.key) return successor;
-  if (run.successor !== undefined)
-    return refused(
-      `was continued by ${quoted(run.successor)}, which has expired or was deleted; send a new run`,
-    );
-  if (status !== 'failed') return refused(`is ${status}; only a failed run can be retried`);
   const parent = run.name('parent');
-  if (parent !== undefined)
-    return refused(
+  if (parent !== undefined && run.status === 'failed' && run.successor === undefined)
+    return refusedRetry(
+      run,
       `is a child, and continues only with its parent; retry ${quoted(run.name('root') ?? parent)}`,
     );
-  const reason = refusalToContinue(threads, run) ?? lostChildOf(threads, run);
-  if (reason !== undefined)
-    return refused(
-      `can't continue safely: ${reason}. To start over with the same idempotency keys, send a run with retry_of`,
+  const refusal = refusalToRetry(threads, run);
+  if (refusal) return refusal;
+  const { discarded, thread } = run;
+  if (discarded && !isFromStep)
+    return refusedRetry(
+      run,
+      `has lost outcomes in an unfinished retry; repeat that with from_step ${quoted(discarded.step)}`,
     );
+  const lostChild = lostChildOf(threads, run);
+  if (lostChild !== undefined) return unsafeRetry(run, lostChild);
   if (threads.queue(thread).ids.length >= LIMITS.threadRuns) return fullThread(thread);
   return createSuccessor(threads, run);
+}
+
+/** Returns the failed run. It may be a child, which then repeats those calls when its parent continues it. */
+export function discard(threads: Threads, run: StoredRun, action: DiscardOutcomes): RunOutcome {
+  return refusalToRetry(threads, run) ?? discardOutcomes(threads, run, action);
+}
+
+function refusalToRetry(threads: Threads, run: StoredRun): Applied | undefined {
+  const { successor, status } = run;
+  if (successor !== undefined)
+    return refusedRetry(
+      run,
+      `was continued by ${quoted(successor)}, which has expired or was deleted; send a new run`,
+    );
+  if (status !== 'failed') return refusedRetry(run, `is ${status}; only a failed run can be retried`);
+  const reason = refusalToContinue(threads, run);
+  return reason === undefined ? undefined : unsafeRetry(run, reason);
+}
+
+const refusedRetry = ({ id }: StoredRun, reason: string): Applied =>
+  rejected('conflict', `run ${quoted(id)} ${reason}`);
+
+function unsafeRetry(run: StoredRun, reason: string): Applied {
+  return refusedRetry(
+    run,
+    `can't continue safely: ${reason}. To start over with the same idempotency keys, send a run with retry_of`,
+  );
 }
 
 /** Reads only tags. A further obstacle, also of a descendant, becomes the error of that child when it is called. */
 function lostChildOf({ commit }: Threads, run: StoredRun): string | undefined {
   const causes = new Set(run.setbacks.map((one) => one.run));
+  const planned = new Set(run.discarded?.children.map(({ id }) => id));
   const lost = run.keptChildren.find(
     ({ id: name, run: id }) =>
-      (causes.has(id) || !hasOutcome(commit, run, 'child', name)) && hasLostResults(commit, id),
+      !planned.has(name) &&
+      (causes.has(id) || !hasOutcome(commit, run, 'child', name)) &&
+      hasLostResults(commit, id),
   );
   return lost && `the results of its child ${quoted(lost.id)} are gone`;
 }
@@ -140,7 +193,15 @@ export function answer(
   const by = threads.commit.provenance?.by ?? null;
   const order = run.needsLaterWorker ? threads.commit.nextOrder() : undefined;
   const given = { ...asked, until: undefined, value: parseExactJson(valueJson), by, order };
-  const changes = { questions: questions.filter((one) => one.id !== question), answers: [...answers, given] };
+  const changes = {
+    questions: questions.filter((one) => one.id !== question),
+    answers: [...answers, given],
+    // A retry from a step needs the order, but the answers of such a run are returned without it.
+    ...(order === undefined &&
+      run.hasErrorRules && {
+        answer_orders: [...run.answerOrders, { id: question, number: threads.commit.nextOrder() }],
+      }),
+  };
   const answered = withAnswer(changes.questions.length > 0 ? run.with(changes) : woken(run.with(changes)));
   const refusal = refuseTooLarge(answered, limitBytes);
   if (refusal) return refusal;

@@ -51,9 +51,19 @@ function keptChild({ commit }: Threads, { keptChildren }: StoredRun, name: strin
   return keptChildren.find(({ id }) => id === name)?.run;
 }
 
+function roundOf({ commit }: Threads, { childRounds }: StoredRun, name: string): number | undefined {
+  commit.state.spend(childRounds.length);
+  return childRounds.find(({ id }) => id === name)?.number;
+}
+
+function keyOfChild(threads: Threads, parent: StoredRun, name: string): string {
+  return childKey(threads.commit.state.digest, parent.key, name, roundOf(threads, parent, name));
+}
+
 /** It is the same in every attempt of the parent, and after a restore. */
-function childThread({ commit }: Threads, parent: StoredRun, name: string): string {
-  const key = childKey(commit.state.digest, parent.key, name);
+function childThread(threads: Threads, parent: StoredRun, name: string): string {
+  const { commit } = threads;
+  const key = keyOfChild(threads, parent, name);
   return commit.hasBudget ? idOfChild(key, parent.value('lineage')) : key;
 }
 
@@ -87,9 +97,11 @@ export function startChild(threads: Threads, run: StoredRun, start: WaitStart & 
   if (root) threads.save(root.with({ descendants: root.count('descendants') + 1 }));
   const fields = {
     thread: id,
-    key: childKey(digest, parent.key, name),
+    key: keyOfChild(threads, parent, name),
     parent: parent.id,
     parent_name: name,
+    round: roundOf(threads, parent, name),
+    has_marks: parent.hasErrorRules ? false : undefined,
     root: rootId,
     depth,
     once_key: childKey(digest, parent.onceKey, name),
@@ -116,7 +128,7 @@ function continueChild(threads: Threads, parent: StoredRun, name: string): void 
   const { commit } = threads;
   const id = childId(threads, parent, name);
   const found = threads.run(id);
-  const child = found?.key === childKey(commit.state.digest, parent.key, name) ? found : undefined;
+  const child = found?.key === keyOfChild(threads, parent, name) ? found : undefined;
   if (child?.status === 'done') return deliverOutcome(threads, parent, { id, name }, outcomeOf(child));
   const refusal = child
     ? child.isFinished && refusalToContinue(threads, child)
@@ -197,7 +209,7 @@ export function collectChildren(
     if (threads.isUnfinished(id, thread)) continue;
     if (hasProgressed && threads.commit.isSpent) return false;
     const child = threads.run(id);
-    const key = childKey(threads.commit.state.digest, parent.key, name);
+    const key = keyOfChild(threads, parent, name);
     const status = child ? (child.isFinished ? 'finished' : 'unfinished') : ifMissing(key);
     if (status === 'unfinished') continue;
     if (status === 'undecided') return false;

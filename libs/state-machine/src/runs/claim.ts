@@ -5,6 +5,7 @@ import { dropFailure } from './failures';
 import { RunningLimit } from './running-limit';
 import { withClaim } from './stays';
 import type { StoredRun } from './stored-run';
+import { hasDiedWorking, Suspects } from './suspects';
 import { isQueue, type Threads } from './threads';
 import { after } from './transitions';
 import { withWorkedTime, workTimer } from './waits';
@@ -20,10 +21,13 @@ export interface Started {
 export function claim(threads: Threads, action: ClaimRuns): readonly Started[] {
   const started: Started[] = [];
   const limit = new RunningLimit(threads.commit, action.maxRunning);
+  const suspects = new Suspects(threads, action);
   for (const candidate of action.candidates) {
     if (threads.commit.isSpent) break;
     const thread = candidate.id.slice(RUN_IDS.queue.length);
-    const run = isFree(threads, thread, candidate) ? startFirst(threads, thread, action, limit) : undefined;
+    const run = isFree(threads, thread, candidate)
+      ? startFirst(threads, thread, action, limit, suspects)
+      : undefined;
     if (run) started.push({ id: run.id, lease: threads.hold(thread, action.owner, action.ttlMs) });
   }
   return started;
@@ -46,6 +50,7 @@ function startFirst(
   thread: string,
   action: ClaimRuns,
   limit: RunningLimit,
+  suspects: Suspects,
 ): StoredRun | undefined {
   do {
     const [id] = threads.queue(thread).ids;
@@ -60,9 +65,11 @@ function startFirst(
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
     else if (isSuspended(run)) return void threads.setQueue(thread, { waits: true });
     else if (!agentsOf(action).includes(run.name('agent') ?? null)) return void threads.setQueue(thread, {});
-    else if (run.status !== 'running' && !limit.admit()) return undefined;
+    else if (suspects.hasKilledTooMany(run)) suspects.fail(run);
+    else if (suspects.mustWait(run)) return void suspects.postpone(run);
+    else if ((run.status !== 'running' || run.hasErrorRules) && !limit.admit()) return undefined;
     else {
-      const started = start(threads, run, action);
+      const started = start(threads, suspects.admit(run), action);
       if (run.needsReplay) threads.setQueue(thread, {});
       if (!started.isFinished) return started;
     }
@@ -89,8 +96,7 @@ function start(threads: Threads, found: StoredRun, action: ClaimRuns): StoredRun
   const { owner, maxAttempts, retryDelayMs, timeoutMs } = action;
   const { tsMs, seq, hasBudget } = threads.commit;
   const run = withWorkedTime(found, tsMs);
-  // The open claim of a frozen worker takes back its own idle run. That costs no attempt, unless it happens again.
-  const hasDied = run.status === 'running' && !run.stay?.was_asleep;
+  const hasDied = hasDiedWorking(run);
   const failures = run.count('failures') + (hasDied ? 1 : 0);
   const death = hasDied ? { failures, error: `the worker ${run.text('worker')} died or lost its lease` } : {};
   if (hasDied && run.recentFailures + 1 >= maxAttempts) return threads.finish(after(run, 'fail', death));

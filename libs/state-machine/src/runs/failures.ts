@@ -5,7 +5,7 @@ import { HeadRow, readLabels } from '../rows/head-row';
 import { headKey } from '../store/keys';
 import type { StateReader } from '../store/state-reader';
 import type { RunsCommit } from './runs-commit';
-import { resultsOf, type StoredRun } from './stored-run';
+import { isUnfinished, resultsOf, type StoredRun } from './stored-run';
 
 /** A commit can end many runs, so it counts only this many results of each. */
 const COUNTED_RESULTS = 1_000;
@@ -64,6 +64,13 @@ export function obstacleOf(commit: RunsCommit, run: StoredRun): string | undefin
 
 /** The result that names the last run of a chain. The runs of a chain share their key. */
 export const lastRunOf = (key: string): string => `${resultsOf(key)}successor`;
+
+/** Returns the id of the last run of a chain, if that is unfinished. */
+export function liveSuccessorOf(commit: RunsCommit, { key }: StoredRun): string | undefined {
+  const id = commit.tags(lastRunOf(key), RUN_TYPES.result)?.['successor'];
+  const tags = id === undefined ? undefined : commit.tags(RUN_IDS.run + id, RUN_TYPES.run);
+  return isUnfinished(tags?.['status']) ? id : undefined;
+}
 
 /** Whether a successor uses the results and events of a run that is gone. */
 export function hasLiveSuccessor(rows: StateReader, ns: number, events: string): boolean {

@@ -64,21 +64,30 @@ export function countRunning(reader: StateReader, ns: number): number {
   return running;
 }
 
-/** Returns the free queues whose first run is `running`, because its worker has died. Reads all running runs. */
-export function abandonedQueues(
+/** Returns the runs that are `running` although their workers have died, with the ids of their queues. Reads all running runs. */
+function abandonedRuns(
   reader: StateReader,
   ns: number,
-  nowMs: number,
-): readonly Pick<FreeQueue, 'ns' | 'id' | 'agent' | 'dueMs' | 'createdSeq'>[] {
-  const tag = (id: string): Uint8Array =>
-    tagKey(ns, encodeUtf8('status'), encodeUtf8('running'), encodeUtf8(id));
-  const running = tag(RUN_IDS.run);
+): readonly { readonly runId: string; readonly id: string }[] {
+  const running = tagKey(ns, encodeUtf8('status'), encodeUtf8('running'), encodeUtf8(RUN_IDS.run));
   return [...reader.scan(prefixRange(running))].flatMap(([key]) => {
     const runId = decodeUtf8(key, running.length);
     const run = headOf(reader, ns, RUN_IDS.run + runId);
     const labels = run && readLabels(run.labels);
     const id = RUN_IDS.queue + (labels?.tags['thread'] ?? '');
-    if (labels?.type !== RUN_TYPES.run || reader.get(leaseKey(ns, encodeUtf8(id)))) return [];
+    return labels?.type !== RUN_TYPES.run || reader.get(leaseKey(ns, encodeUtf8(id))) ? [] : { runId, id };
+  });
+}
+
+export const countAbandoned = (reader: StateReader, ns: number): number => abandonedRuns(reader, ns).length;
+
+/** Returns the free queues whose first run is abandoned. */
+export function abandonedQueues(
+  reader: StateReader,
+  ns: number,
+  nowMs: number,
+): readonly Pick<FreeQueue, 'ns' | 'id' | 'agent' | 'dueMs' | 'createdSeq'>[] {
+  return abandonedRuns(reader, ns).flatMap(({ runId, id }) => {
     const queue = headOf(reader, ns, id);
     if (!queue || queue.notBeforeMs > nowMs) return [];
     const { type, tags } = readLabels(queue.labels);

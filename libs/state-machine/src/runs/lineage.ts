@@ -14,8 +14,11 @@ const LONG_HEX = new RegExp(`[0-9a-f]{${ID_DIGITS},}`, 'g');
 export const threadDigest = (digest: Digest, thread: string): string =>
   digest(encodeUtf8(`lineage\n${thread}`)).slice(0, HALF_DIGITS);
 
-export const childKey = (digest: Digest, parentKey: string, name: string): string =>
-  digest(encodeUtf8(`${parentKey}\nchild\n${name}`)).slice(0, ID_DIGITS);
+/** `round` counts the retries that have started the child over. */
+export function childKey(digest: Digest, parentKey: string, name: string, round = 0): string {
+  const suffix = round === 0 ? '' : `\n${round}`;
+  return digest(encodeUtf8(`${parentKey}\nchild\n${name}${suffix}`)).slice(0, ID_DIGITS);
+}
 
 /** The result matches no thread if the id is not that of a child with a lineage. */
 export const lineageIn = (childId: string): string => childId.slice(HALF_DIGITS);

@@ -131,7 +131,9 @@ class ChangeRepair {
   private afterLoss(previous: ChangeRow, isDeleted: boolean): NextItem {
     const { threads, commit } = this;
     const { parent, children, status, events = '', thread = '', kept } = tagsOfRun(previous);
-    const gone = (parent ?? children) === undefined ? undefined : StoredRun.parse(commit.read(previous));
+    const { rules } = commit;
+    const gone =
+      (parent ?? children) === undefined ? undefined : StoredRun.parse(commit.read(previous), { rules });
     if (gone) {
       if (!gone.isFinished && this.existed(RUN_IDS.run + (parent ?? ''))) reportDeletion(threads, gone);
       const item = this.forEach(gone.children, (name) => {

@@ -17,6 +17,7 @@ import { isRepeatedAppend } from '../streams/append-to-stream';
 import { endAttempt } from './attempt-ends';
 import { missingRun, refuseTooLarge } from './callers';
 import { startChild } from './children';
+import { noteMarks } from './discards';
 import { announce, appendEvents } from './events';
 import { closedSleepMs, hasOutcome, storeClosedSleep, storeOnce } from './results';
 import { RunningLimit } from './running-limit';
@@ -133,10 +134,13 @@ function changeRun(threads: Threads, before: StoredRun, given: RunReport): void 
   const latest = (): StoredRun => threads.run(before.id) as StoredRun;
   if (hasProgressed && before.recentFailures > 0)
     threads.save(before.with({ past_failures: before.count('failures') }));
+  if (hasProgressed && before.hasErrorRules && before.fields.has('deaths'))
+    threads.save(latest().withoutSuspicion());
   if (before.isIdle && eventsJson !== '' && before.value('interrupted') !== true)
     threads.save(latest().with({ interrupted: true }));
   if (before.setbacks.length > 0) settleSetbacks(threads, latest(), given);
   storeResults(threads, latest(), results);
+  noteMarks(threads, latest(), results);
   for (const start of starts) {
     if (start.type === 'close_sleep') closeSleep(threads, latest(), start.name);
     else startWait(threads, latest(), start);

@@ -73,6 +73,17 @@ export function deleteOutcome(
   commit.delete(resultsOf(run.key) + digestOf(commit, `\n${type}\n${name}`));
 }
 
+/** Replaces the result of an effect by the mark that it has started, which keeps one with `repeat=False` from starting again. */
+export function storeDiscardedMark(
+  commit: RunsCommit,
+  { thread }: StoredRun,
+  id: string,
+  name: string,
+): void {
+  const bodyJson = JSON.stringify({ name, discarded: true });
+  commit.put(id, () => ({ op: 'put', id, type: RUN_TYPES.result, bodyJson, tags: { thread }, parents: [] }));
+}
+
 /** Names the run that uses the results from now on. It has the form of an error without a value, which workers ignore. */
 export function storeLastRun(commit: RunsCommit, { id: successor, key, thread }: StoredRun): void {
   const id = lastRunOf(key);

@@ -1,9 +1,10 @@
-import { countRunning } from './free-queues';
+import { countAbandoned, countRunning } from './free-queues';
 import type { RunsCommit } from './runs-commit';
 
 /** The setting `max_running` within one command. The leader has put it into the command, because the log has no settings. */
 export class RunningLimit {
   private free: number | undefined;
+  private abandoned: number | undefined;
 
   constructor(
     private readonly commit: RunsCommit,
@@ -15,6 +16,9 @@ export class RunningLimit {
     const { commit, maxRunning } = this;
     if (maxRunning === undefined) return true;
     this.free ??= maxRunning - countRunning(commit.state.rows, commit.ns);
-    return this.free-- > 0;
+    // A run whose worker has died has no place. Counting those reads all running runs, so it waits for the limit.
+    if (this.free <= 0 && commit.hasErrorRules)
+      this.abandoned ??= countAbandoned(commit.state.rows, commit.ns);
+    return this.free-- + (this.abandoned ?? 0) > 0;
   }
 }

@@ -15,6 +15,7 @@ import { applyWrite, type WriteContext } from '../objects/apply-write';
 import { readVersion } from '../query/matches';
 import type { ChangeRow } from '../rows/change-row';
 import { HeadRow, readLabels } from '../rows/head-row';
+import { Rules } from '../rows/rules-row';
 import { Table } from '../store/format';
 import { headKeyOf, namespacePrefix, prefixRange } from '../store/keys';
 import type { Steps } from '../store/steps';
@@ -29,7 +30,8 @@ const PUT_BYTES = 6_144;
 export const ITEM_BYTES = 8;
 /** Before the rules of the budget, a command of runs counted only its reads, up to this limit. */
 const UNBUDGETED_BYTES = 4_194_304;
-const ORDERS = 4_096;
+/** The orders of one commit. */
+export const ORDERS = 4_096;
 
 export type CommitContext = Omit<WriteContext, 'amendRun'>;
 
@@ -76,6 +78,15 @@ export class RunsCommit {
   /** False while a log of 0.3 is replayed, and during the upgrade from that release. */
   get hasBudget(): boolean {
     return this.state.budget.isOn;
+  }
+
+  /** The version of the rules that apply to this commit. */
+  get rules(): number {
+    return this.hasBudget ? this.state.rulesVersion : Rules.runs;
+  }
+
+  get hasErrorRules(): boolean {
+    return this.rules >= Rules.runErrors;
   }
 
   /** Returns a number that grows with each call and each commit, so that a replay can repeat the order of outcomes. */

@@ -1,6 +1,7 @@
 // The object of a run; see sdks/runs/FORMAT.md. Clients can write it directly, so no field is trusted.
 import { decodeUtf8, utf8Length } from '#codec';
 import {
+  type DiscardPlan,
   LIMITS,
   type NewRun,
   type PutOperation,
@@ -13,6 +14,7 @@ import {
 } from '#contracts';
 import { memberAt } from '../json/json-spans';
 import { parseTime, ttlError } from '../objects/object-rules';
+import { NEWEST_RULES, Rules } from '../rows/rules-row';
 import { RunFields } from './run-fields';
 import { LAST_MS, readStay, type Stay } from './stored-stay';
 
@@ -31,6 +33,8 @@ export interface Question {
   readonly order?: number | undefined;
   /** Its event doesn't mark the output before it as valid. */
   readonly early?: true | undefined;
+  /** A retry has discarded its outcome, so it gets new data and a new event when it is asked again. */
+  readonly discarded?: true | undefined;
 }
 
 /** A sleep that is not over; `id` is its name. */
@@ -55,6 +59,12 @@ export interface Setback {
 export interface KeptChild {
   readonly id: string;
   readonly run: string;
+}
+
+/** A number that belongs to a question or a child; `id` is its name. */
+export interface Numbered {
+  readonly id: string;
+  readonly number: number;
 }
 
 export interface QuestionTimeout {
@@ -99,6 +109,13 @@ export interface RunChanges {
   readonly successor?: string;
   readonly continues?: string;
   readonly first_id?: string;
+  readonly deaths?: number;
+  readonly suspect?: true;
+  readonly postponements?: number;
+  readonly has_marks?: true;
+  readonly answer_orders?: readonly Numbered[];
+  readonly child_rounds?: readonly Numbered[];
+  readonly discarded?: DiscardPlan;
   readonly start_at?: Time;
   readonly wake_at?: Time;
   readonly retry_at?: Time;
@@ -110,7 +127,7 @@ export interface RunChanges {
 type Time = string | null;
 type TimeField = keyof RunChanges & `${string}_at`;
 /** The fields that are set once, when a run is created. */
-type FixedField = 'agent' | 'parent_name' | 'depth' | 'timeout_ms' | 'trace';
+type FixedField = 'agent' | 'parent_name' | 'round' | 'depth' | 'timeout_ms' | 'trace';
 
 export const timeText = (ms: number): string => new Date(Math.min(ms, LAST_MS)).toISOString();
 export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;
@@ -134,6 +151,9 @@ export function isEntry(item: unknown): item is Question {
 
 const isKeptChild = (item: unknown): item is KeptChild => isEntry(item) && isRunName((item as KeptChild).run);
 
+const isNumbered = (item: unknown): item is Numbered =>
+  isEntry(item) && Number.isSafeInteger((item as Numbered).number);
+
 export function isQuestionTimeout(item: unknown): item is QuestionTimeout {
   return (
     isEntry(item) && Number.isSafeInteger((item as QuestionTimeout).ms) && (item as QuestionTimeout).ms >= 0
@@ -147,8 +167,8 @@ export class StoredRun {
     readonly fields: RunFields,
     /** A client has stopped the run while it had a worker. */
     readonly isStopping: boolean,
-    /** False under the rules of 0.3, which treat `stay` and the fields of retries like any unknown field. */
-    readonly hasStayRules = true,
+    /** Older rules treat the fields of later ones like any unknown field. */
+    private readonly rules: number = NEWEST_RULES,
     /** The members of the stored object, except for its body. Empty for a version that is not stored yet. */
     readonly meta: Readonly<Record<string, unknown>> = {},
   ) {}
@@ -164,7 +184,10 @@ export class StoredRun {
   }
 
   /** Returns `undefined` unless the object is a run of this format. */
-  static parse(json: Uint8Array, { hasStayRules = true } = {}): StoredRun | undefined {
+  static parse(
+    json: Uint8Array,
+    { rules = NEWEST_RULES }: { readonly rules?: number } = {},
+  ): StoredRun | undefined {
     const bodyStart = memberAt(json, 0, 'body');
     if (bodyStart === undefined) return undefined;
     const { fields, end } = RunFields.at(json, bodyStart);
@@ -177,7 +200,7 @@ export class StoredRun {
       by = null,
     } = meta as { id?: string; type?: string; tags?: Tags; by?: string };
     const isStopping = Object.hasOwn(tags, 'stopping');
-    const run = new StoredRun(id.slice(RUN_IDS.run.length), fields, isStopping, hasStayRules, meta);
+    const run = new StoredRun(id.slice(RUN_IDS.run.length), fields, isStopping, rules, meta);
     const key = run.value('key');
     const hasNames = id.startsWith(RUN_IDS.run) && isRunName(run.id) && isRunName(run.thread);
     const hasFormat =
@@ -186,7 +209,16 @@ export class StoredRun {
     if (fields.get('answers') === '[]') return run;
     // An SDK of 0.2 leaves it to the next write to copy the author.
     const answers = run.answers.map((one) => ('by' in (one as Question) ? one : { ...one, by }));
-    return new StoredRun(run.id, run.fields.with({ answers }), isStopping, hasStayRules, meta);
+    return new StoredRun(run.id, run.fields.with({ answers }), isStopping, rules, meta);
+  }
+
+  /** The rules of 0.4 have `stay` and the fields of retries. */
+  get hasStayRules(): boolean {
+    return this.rules >= Rules.budget;
+  }
+
+  get hasErrorRules(): boolean {
+    return this.rules >= Rules.runErrors;
   }
 
   /** Only of a stored version. */
@@ -249,6 +281,28 @@ export class StoredRun {
   /** The names of the kept children that its handler has called, and that have not continued yet. */
   get calledChildren(): readonly string[] {
     return this.hasStayRules ? this.fields.items('called_children', isRunName) : [];
+  }
+
+  /** The orders of the answers that have none of their own. */
+  get answerOrders(): readonly Numbered[] {
+    return this.fields.items('answer_orders', isNumbered);
+  }
+
+  /** For each child that retries have started over, how often they have. */
+  get childRounds(): readonly Numbered[] {
+    return this.hasErrorRules ? this.fields.items('child_rounds', isNumbered) : [];
+  }
+
+  /** Set once a retry has begun to discard its outcomes. */
+  get discarded(): DiscardPlan | undefined {
+    const { step, order, questions, children } = Object(this.value('discarded')) as Partial<DiscardPlan>;
+    if (!this.hasErrorRules || !isRunName(step) || typeof order !== 'number') return undefined;
+    return {
+      step,
+      order,
+      questions: Array.isArray(questions) ? questions.filter(isRunName) : [],
+      children: Array.isArray(children) ? children.filter(isEntry) : [],
+    };
   }
 
   /** The questions that were open when it failed. */
@@ -378,15 +432,15 @@ export class StoredRun {
   }
 
   with(changes: RunChanges, isStopping = this.isStopping): StoredRun {
-    return new StoredRun(this.id, this.fields.with(changes), isStopping, this.hasStayRules);
+    return new StoredRun(this.id, this.fields.with(changes), isStopping, this.rules);
   }
 
   renamed(id: string): StoredRun {
-    return new StoredRun(id, this.fields.with({ id }), false, this.hasStayRules);
+    return new StoredRun(id, this.fields.with({ id }), false, this.rules);
   }
 
   without(name: keyof RunChanges): StoredRun {
-    return new StoredRun(this.id, this.fields.without(name), this.isStopping, this.hasStayRules);
+    return new StoredRun(this.id, this.fields.without(name), this.isStopping, this.rules);
   }
 
   /** Changes members of `stay`. `undefined` removes one. */
@@ -398,8 +452,14 @@ export class StoredRun {
     return this.stay ? this.without('stay') : this;
   }
 
+  /** Removes the fields of `suspects.ts`. */
+  withoutSuspicion(): StoredRun {
+    if (!this.hasErrorRules || !(this.fields.has('deaths') || this.fields.has('postponements'))) return this;
+    return this.without('deaths').without('suspect').without('postponements');
+  }
+
   withJson(name: 'input' | 'output' | 'metadata', json: string): StoredRun {
-    return new StoredRun(this.id, this.fields.withJson(name, json), this.isStopping, this.hasStayRules);
+    return new StoredRun(this.id, this.fields.withJson(name, json), this.isStopping, this.rules);
   }
 
   get tags(): Tags {

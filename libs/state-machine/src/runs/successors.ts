@@ -1,6 +1,7 @@
 // A successor continues a failed run. It has the same key, so it takes over the results and the events without a copy, and
 // its worker replays it like another attempt. See docs/adr/0265.
 import { RUN_IDS, RUN_TYPES } from '#contracts';
+import { withPlan } from './discards';
 import { reopenEvents } from './events';
 import { dropFailure, LATER_RUN, obstacleOf } from './failures';
 import { deleteOutcome, digestOf, storeLastRun } from './results';
@@ -65,7 +66,10 @@ export function createSuccessor(
   const { commit } = threads;
   const { thread } = failed;
   const id = successorId(commit, failed);
-  const successor = OWN_FIELDS.reduce((run, name) => run.without(name), failed.renamed(id)).with({
+  const copy = OWN_FIELDS.reduce(
+    (run, name) => run.without(name),
+    failed.renamed(id).withoutSuspicion(),
+  ).with({
     status: 'queued',
     continues: failed.id,
     first_id: failed.firstId,
@@ -83,6 +87,7 @@ export function createSuccessor(
     ...reopenedQuestions(failed, commit.tsMs),
     ...family,
   });
+  const successor = failed.discarded ? withPlan(copy, failed.discarded) : copy;
   // Reading the run has paid for only one of the two objects.
   commit.state.spend(failed.fields.toJson().length);
   for (const { type, id: name } of failed.setbacks)

@@ -52,10 +52,7 @@ export class Threads {
     if (!this.runs.has(id)) {
       const head = this.commit.head(RUN_IDS.run + id);
       if (head) this.commit.state.spend(RUN_BYTES);
-      this.runs.set(
-        id,
-        head && StoredRun.parse(this.commit.json(head), { hasStayRules: this.commit.hasBudget }),
-      );
+      this.runs.set(id, head && StoredRun.parse(this.commit.json(head), { rules: this.commit.rules }));
     }
     return this.runs.get(id);
   }

@@ -7,6 +7,7 @@ import { type HeadRow, readLabels } from '../rows/head-row';
 import { hasRunRules } from '../rows/rules-row';
 import type { Steps } from '../store/steps';
 import { readVersion } from '../query/matches';
+import { Rules } from '../rows/rules-row';
 import { ringAlarm } from './alarms';
 import { childId, endFamily, reportDeletion, stopChild } from './children';
 import { markReplaced } from './events';
@@ -88,7 +89,9 @@ class Repair {
     if (isGone) this.changeOf(thread).gone.add(id);
     if (status === 'running' && (isGone || this.merge)) threads.release(thread);
     if (isGone && previous && (tags['parent'] ?? tags['children']) !== undefined) {
-      const gone = StoredRun.parse(readVersion(threads.commit.state.rows, threads.commit.ns, previous).json);
+      const { json } = readVersion(threads.commit.state.rows, threads.commit.ns, previous);
+      // Nodes of 0.4 read a deleted run by the newest rules that they have.
+      const gone = StoredRun.parse(json, { rules: Rules.budget });
       if (gone) {
         reportDeletion(threads, gone);
         for (const name of gone.children) stopChild(threads, gone, name);

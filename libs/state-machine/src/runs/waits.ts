@@ -33,8 +33,18 @@ export function withQuestions(run: StoredRun, point: WaitPoint, nowMs: number, e
   const timeouts: QuestionTimeout[] = [];
   for (const { id, dataJson, timeoutMs, ...repetition } of point.questions) {
     if (answered.has(id) || known.get(id)?.timed_out) continue;
+    // A worker of 0.4 sends only the id of a discarded question, and expects no event for it.
+    if (run.hasErrorRules && known.get(id)?.discarded && repetition.repeats !== undefined) known.delete(id);
     const until = timeoutMs === undefined ? undefined : timeText(nowMs + timeoutMs);
-    questions.push(known.get(id) ?? { id, data: parseExactJson(dataJson), until, early, ...repetition });
+    questions.push(
+      reopened(run, known.get(id), nowMs) ?? {
+        id,
+        data: parseExactJson(dataJson),
+        until,
+        early,
+        ...repetition,
+      },
+    );
     if (timeoutMs !== undefined && !known.has(id) && run.hasStayRules) timeouts.push({ id, ms: timeoutMs });
     known.delete(id);
   }
@@ -53,10 +63,22 @@ export function withQuestions(run: StoredRun, point: WaitPoint, nowMs: number, e
   });
 }
 
+/** A discarded question has lost its timer, and a worker of 0.4 doesn't report its timeout again. */
+function reopened(run: StoredRun, question: Question | undefined, nowMs: number): Question | undefined {
+  if (!run.hasErrorRules || !question?.discarded || question.until !== undefined) return question;
+  const timeout = run.fields
+    .items('question_timeouts', isQuestionTimeout)
+    .find(({ id }) => id === question.id);
+  return timeout ? { ...question, until: timeText(nowMs + timeout.ms) } : question;
+}
+
 /** Returns the questions that have no `waiting` event yet. */
 export function newQuestions(before: StoredRun, run: StoredRun): readonly Question[] {
-  const known = new Set([...before.unanswered, ...before.questions].map(({ id }) => id));
-  return run.questions.filter(({ id }) => !known.has(id));
+  const known = new Map([...before.unanswered, ...before.questions].map((one) => [one.id, one]));
+  return run.questions.filter(({ id, discarded }) => {
+    const earlier = known.get(id);
+    return !earlier || (before.hasErrorRules && earlier.discarded === true && !discarded);
+  });
 }
 
 /** Marks the events up to a wait, and those of its new questions, as valid. */

@@ -24,7 +24,7 @@ import {
 import type { MeteredGroup, StoredObject } from './metered-group';
 import { claimRuns, reportRuns, sendRun, startRun } from './run-requests';
 import { rewind } from './rewind-commands';
-import { retryWideParent, RETRY_USES } from './heavy-retries';
+import { discardWideParent, retryWideParent, RETRY_USES } from './heavy-retries';
 import { STAY_USES } from './heavy-stays';
 
 export type Use = (group: MeteredGroup, crowded: CrowdedState) => void;
@@ -52,6 +52,7 @@ const RUN_USES: Readonly<Record<RunAction['type'], Use>> = {
     for (const id of ['lead-widest', 'lead-large', 'lead-deep']) group.runs(RUNS_NS, { type: 'stop', id });
   },
   retry: retryWideParent,
+  discard: discardWideParent,
   terminate: (group) => {
     for (const thread of ['long', 'journal'])
       while (group.runs(RUNS_NS, { type: 'terminate', thread }).length === 0);

@@ -1,5 +1,5 @@
 // The failures and retries that cause the most work in a crowded state.
-import { LIMITS, type WaitStart } from '#contracts';
+import { LIMITS, RUN_IDS, type WaitStart } from '#contracts';
 import { type CrowdedState, listOf, RUNS_NS, textJson } from './crowded-state';
 import type { MeteredGroup } from './metered-group';
 import { claimRuns, type HeldRun, reportRuns, retryRun, startRun } from './run-requests';
@@ -28,6 +28,22 @@ export function retryWideParent(group: MeteredGroup): void {
   callChildren(group, parent);
   for (let held; (held = claimRuns(group, RUNS_NS, '', 'retried')).length > 0;) reportRuns(group, held, FAIL);
   failAndContinue(group, parent);
+}
+
+/** One command has as many results as the API puts into it, and all children start over. */
+export function discardWideParent(group: MeteredGroup): void {
+  const parent = startRun(group, RUNS_NS, { id: 'outage' });
+  reportRuns(group, [parent], { results: listOf(256, (at) => ({ name: `e${at}`, valueJson: '1' })) });
+  callChildren(group, parent);
+  reportRuns(group, [parent], FAIL);
+  const prefix = `${RUN_IDS.result}${String(group.objects(RUNS_NS, RUN_IDS.run + parent.id)[0]?.body['key'])}/`;
+  const results = group
+    .objects(RUNS_NS, prefix)
+    .map(({ id }) => ({ digest: id.slice(prefix.length), name: 'e' }));
+  const children = listOf(LIMITS.runDescendants, (at) => ({ id: `c${at}` }));
+  const plan = { step: 'e0', order: 0, questions: [], children };
+  group.runs(RUNS_NS, { type: 'discard', id: parent.id, plan, results });
+  group.runs(RUNS_NS, { type: 'retry', id: parent.id, isFromStep: true });
 }
 
 export const RETRY_USES = {

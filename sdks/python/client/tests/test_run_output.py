@@ -8,7 +8,8 @@ import pytest
 from serving import finished
 
 import agentstate
-from agentstate.runs import _event_log, _routes
+from agentstate.runs._attempt.output import event_log
+from agentstate.runs._protocol import routes
 
 STEPS = "abc"
 
@@ -36,19 +37,19 @@ async def steps(run):
 def replayed(url, monkeypatch):
     """Returns the run, its output, and the number of tokens that its last attempt has parsed."""
     parsed = []
-    event_of = _event_log._event_of
+    event_of = event_log._event_of
 
     def counting(message, offset):
         parsed.append(str(message["data"]).startswith("token "))
         return event_of(message, offset)
 
-    def load(log, items, load=_event_log.EventLog.load):
+    def load(log, items, load=event_log.EventLog.load):
         if log.count == 0:
             parsed.clear()
         load(log, items)
 
-    monkeypatch.setattr(_event_log, "_event_of", counting)
-    monkeypatch.setattr(_event_log.EventLog, "load", load)
+    monkeypatch.setattr(event_log, "_event_of", counting)
+    monkeypatch.setattr(event_log.EventLog, "load", load)
     return lambda handle: (*finished(url, handle, suspend_after_seconds=0), sum(parsed))
 
 
@@ -84,7 +85,7 @@ def test_skipped_tokens_count_as_the_output_of_the_step_around_them(replayed):
 
 @pytest.mark.parametrize("preference", ["output=packed", "ignored-as-by-0.3"])
 def test_a_handler_gets_all_earlier_output(replayed, monkeypatch, preference):
-    monkeypatch.setattr(_routes, "_PACKED_OUTPUT", preference)
+    monkeypatch.setattr(routes, "_PACKED_OUTPUT", preference)
 
     async def handle(run):
         await steps(run)

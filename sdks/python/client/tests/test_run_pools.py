@@ -19,7 +19,7 @@ from serving import DEADLINE, block, ended, pool
 import agentstate
 from agentstate._calls import Positions
 from agentstate._concurrency.runtimes import result_of
-from agentstate.runs._outbox import Outbox
+from agentstate.runs._protocol.outbox import Outbox
 
 both_clients = pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
 

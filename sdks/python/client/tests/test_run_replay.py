@@ -26,7 +26,7 @@ def event_of(text, batch):
         kind, name = place.split(" ")
         defaults = {"kind": kind, "name": name, "place": place, "error_place": f"error {name}", "lane": ""}
         return messages.CallEvent(**{"batch": batch, **defaults, **fields}), ms
-    if type == "outcome":
+    if type in ("outcome", "step", "skip"):
         fields["place"] = place
     if type == "finish" and place:
         fields["outcome"] = messages.Outcome(place, fields.pop("order", None), fields.pop("error", None))

@@ -17,8 +17,8 @@ from nodes import until
 from serving import finished, serving
 
 import agentstate
-from agentstate.runs._journal import Journal
-from agentstate.runs._turn import Turn
+from agentstate.runs._attempt.journal import Journal
+from agentstate.runs._worker.turn import Turn
 
 DAY = 86_400
 

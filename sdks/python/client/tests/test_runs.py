@@ -169,7 +169,7 @@ def test_a_run_fences_the_sessions_of_its_namespace(url):
 
 
 def test_a_wait_for_a_run_that_was_just_sent_needs_no_first_request(url, monkeypatch):
-    monkeypatch.setattr("agentstate.runs._routes._JUST_SENT_SECONDS", 600)
+    monkeypatch.setattr("agentstate.runs._protocol.routes._JUST_SENT_SECONDS", 600)
     requests = []
     http = httpx2.Client(event_hooks={"request": [lambda request: requests.append(request.url.query)]})
     with http, agentstate.Client(url, http=http) as client:
@@ -179,6 +179,6 @@ def test_a_wait_for_a_run_that_was_just_sent_needs_no_first_request(url, monkeyp
         requests.clear()
         assert runs.wait(sent[0].id).status == "stopped"
         assert runs.wait(sent[1].id, timeout_seconds=0).status == "stopped"
-        monkeypatch.setattr("agentstate.runs._routes._JUST_SENT_SECONDS", 0)
+        monkeypatch.setattr("agentstate.runs._protocol.routes._JUST_SENT_SECONDS", 0)
         assert runs.wait(sent[2].id).status == "stopped"
     assert [b"wait_seconds" in query for query in requests] == [True, False, False]

@@ -97,25 +97,35 @@ async function* eventsUntilWait({ history, runId, signal }: AnswerRequest): Asyn
   }
 }
 
+/**
+ * Returns the chunks that void all but the first `kept` ones. A worker voids only output of the last step, but the protocol
+ * can only reset a whole step. So the rest of that step is sent again.
+ */
+function withdrawalOf(sent: readonly UIMessageChunk[], kept: number): UIMessageChunk[] {
+  const start = sent.findLastIndex(({ type }) => type === 'start-step') + 1;
+  const rest = sent.slice(start, kept).filter((chunk) => !isBoundary(chunk) && !isTransient(chunk));
+  return [{ type: 'reset-step' }, ...rest];
+}
+
+const isTransient = (chunk: UIMessageChunk): boolean => 'transient' in chunk && chunk.transient === true;
+
 async function* chunksFor(request: AnswerRequest): AsyncGenerator<UIMessageChunk, void> {
   const { runId, afterQuestion } = request;
   const files = request.history.files();
   yield { type: 'start', messageId: answerIdOf(runId) };
+  const shown = async (chunk: UIMessageChunk): Promise<UIMessageChunk> =>
+    chunk.type === 'tool-output-available' ? { ...chunk, output: await files.expand(chunk.output) } : chunk;
   let output: OutputEvent[] = [];
   let isKnown = afterQuestion !== undefined;
   for await (const event of eventsUntilWait(request)) {
     if (event.type === 'output') {
       output.push(event);
-      const chunk = event.data as UIMessageChunk;
-      if (isKnown) continue;
-      yield chunk.type === 'tool-output-available'
-        ? { ...chunk, output: await files.expand(chunk.output) }
-        : chunk;
+      if (!isKnown) yield await shown(event.data as UIMessageChunk);
     } else if (event.type === 'restart') {
+      const sent = chunksOf(output);
       output = output.filter(({ offset }) => offset <= event.data.offset);
-      // A worker voids at most the step that is under way, and the protocol has a chunk for that.
-      if (!isKnown && chunksOf(output).findLast(isBoundary)?.type === 'start-step')
-        yield { type: 'reset-step' };
+      if (isKnown || output.length === sent.length) continue;
+      for (const chunk of withdrawalOf(sent, output.length)) yield await shown(chunk);
     } else if (event.type === 'waiting') {
       if (event.data.id === afterQuestion) isKnown = false;
     } else {

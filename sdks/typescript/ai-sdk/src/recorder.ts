@@ -1,7 +1,7 @@
 // Stores the model calls and tool calls of one `streamText`. After a takeover, the same `streamText` gets the stored results
 // up to the interrupted call. Its `stopWhen` and `prepareStep` therefore see the same steps as in the first attempt.
-import { type RunContext, RunInterrupted } from '@agentstate/client';
-import { type WorkUnit, segment } from '@agentstate/client/session-log';
+import { type RunContext, RunInterrupted, type StepRetry } from '@agentstate/client';
+import { isErrorForWorker, type WorkUnit, segment } from '@agentstate/client/session-log';
 import {
   gateway,
   type LanguageModel,
@@ -41,6 +41,7 @@ export class Recorder {
     private readonly files: Files,
     private readonly round: number,
     private readonly ended: AbortSignal,
+    private readonly retry: StepRetry | undefined,
     private readonly onProgress: (progress: Progress) => void,
   ) {
     this.signal = AbortSignal.any([run.signal, this.failure.signal]);
@@ -139,20 +140,34 @@ export class Recorder {
 
   private async call(toolCallId: string, execute: (unit: WorkUnit) => Promise<unknown>): Promise<unknown> {
     const name = `tool/${this.round}/${this.step}/${segment(toolCallId)}`;
+    const callTool = (): Promise<unknown> =>
+      this.work.inTool(name, (unit) => this.unlessEnded(execute(unit)));
     let thrown: unknown;
     const outcome = await this.once<ToolOutcome>(name, this.isTooLateForTools, async () => {
       this.hasStartedTools = true;
       try {
-        return { output: await this.work.inTool(name, (unit) => this.unlessEnded(execute(unit))) };
+        return { output: await (this.retry ? this.tries(`${name}/tries`, callTool) : callTool()) };
       } catch (error) {
         // The next attempt repeats an interrupted call.
         this.signal.throwIfAborted();
+        if (isErrorForWorker(error)) throw error;
         thrown = error;
         return { error: storedErrorOf(error) };
       }
     });
     if ('error' in outcome) throw (thrown as Error | undefined) ?? Object.assign(new Error(), outcome.error);
     return outcome.output;
+  }
+
+  /** The tries are an effect inside that of the call, which stores their last error as its result. */
+  private async tries(name: string, callTool: () => Promise<unknown>): Promise<unknown> {
+    const { run, files, retry, ended } = this;
+    const store = async (): Promise<string> => {
+      ended.throwIfAborted();
+      return JSON.stringify(await files.shrink({ output: await callTool() }));
+    };
+    const text = await this.unlessEnded(run.once(name, store, { retry }));
+    return ((await files.expand(JSON.parse(text))) as { readonly output: unknown }).output;
   }
 
   /** After a timeout, the run must not wait for a call that ignores its signal. */
@@ -169,11 +184,16 @@ export class Recorder {
   /** Stores a result as JSON text, because the server would replace half of a surrogate pair. Any error ends the attempt. */
   private async once<Result>(name: string, isTooLate: boolean, work: () => Promise<Result>): Promise<Result> {
     const { run, files } = this;
+    let finished: { readonly result: Result } | undefined;
+    // The retry policy of the worker also repeats a failed write of files. A second response would join the first one.
+    const encode = async (): Promise<string> => {
+      finished ??= { result: await work() };
+      return JSON.stringify(await files.shrink(finished.result));
+    };
     const store = async (): Promise<unknown> => {
       if (isTooLate) throw new RunInterrupted(`run ${JSON.stringify(run.id)} continues in another attempt`);
       const { results } = this.work;
-      const text =
-        results.get(name) ?? run.once(name, async () => JSON.stringify(await files.shrink(await work())));
+      const text = results.get(name) ?? run.once(name, encode);
       results.set(name, text);
       return files.expand(JSON.parse(await text));
     };

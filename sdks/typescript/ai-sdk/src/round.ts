@@ -1,5 +1,5 @@
 // A round is one call of `streamText`. It lasts until the answer ends, or needs an approval or a result from the browser.
-import type { RunContext } from '@agentstate/client';
+import type { RunContext, StepRetry } from '@agentstate/client';
 import {
   convertToModelMessages,
   isToolUIPart,
@@ -42,11 +42,14 @@ export interface ChatAgent {
   readonly tools: object;
 }
 
-/** Options of {@link runChat}, as in the AI SDK's `toUIMessageStream`. `onError` returns the text that the user sees. */
+/** Options of {@link runChat}. Most are those of the AI SDK's `toUIMessageStream`. `onError` returns the text that the user sees. */
 export type RunChatOptions = Pick<
   UIMessageStreamOptions<UIMessage>,
   'onError' | 'redactToolErrors' | 'messageMetadata' | 'sendReasoning' | 'sendSources'
->;
+> & {
+  /** Calls a tool again after an error, before the model gets that error. Default: no such retries. */
+  readonly retry?: StepRetry | undefined;
+};
 
 export interface RoundFailure {
   /** The text for the user. */
@@ -86,7 +89,7 @@ export class Round {
     this.knownBoundaries = chunks.slice(this.before.length).filter(isBoundary).length;
     const number = this.before.filter(({ type }) => type === 'finish').length;
     this.timeouts = new Timeouts(work.root);
-    this.recorder = new Recorder(run, work, files, number, this.ended.signal, (one) =>
+    this.recorder = new Recorder(run, work, files, number, this.ended.signal, options.retry, (one) =>
       this.showProgress(one),
     );
     this.signal = AbortSignal.any([this.recorder.signal, this.ended.signal]);

@@ -1,6 +1,6 @@
 // The worker: answers the message of one run.
 import type { Client, RunContext, RunHandler } from '@agentstate/client';
-import { CallOrder } from '@agentstate/client/session-log';
+import { CallOrder, checkedPolicy } from '@agentstate/client/session-log';
 import type { ToolSet, UIMessage, UIMessageChunk } from 'ai';
 import { answerOf, chunksOf, isBoundary } from './chunks.js';
 import { type Files, isFilePart, unpacked } from './files.js';
@@ -31,6 +31,7 @@ export function runChat<Tools extends ToolSet, Context = unknown>(
   answer: Answer<Tools> | ((run: RunContext<ChatInput<Context>>) => Answer<Tools> | Promise<Answer<Tools>>),
   options: RunChatOptions = {},
 ): RunHandler<unknown, ChatOutput> {
+  checkedPolicy(options.retry);
   return async (run) => {
     const { input } = run;
     if (!isChatInput(input))

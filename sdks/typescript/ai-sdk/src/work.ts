@@ -1,19 +1,32 @@
 // The model calls and tools of one attempt, which hold its run unless they wait.
 import type { AsyncLocalStorage } from 'node:async_hooks';
 import type { RunContext } from '@agentstate/client';
-import { WorkUnit } from '@agentstate/client/session-log';
+import { isErrorForWorker, WorkUnit } from '@agentstate/client/session-log';
+import { registerTelemetry } from 'ai';
 
 interface Scope {
   readonly owner: Work;
   readonly unit: WorkUnit;
   readonly tool: string | undefined;
+  /** Ends the call with an error, without waiting for its function. */
+  readonly fail: (error: unknown) => void;
 }
 
 let storage: AsyncLocalStorage<Scope> | undefined;
 
 /** Only a worker loads the module, because the route also runs where Node's modules are missing. */
-const scopes = (): AsyncLocalStorage<Scope> =>
-  (storage ??= new (process.getBuiltinModule('node:async_hooks').AsyncLocalStorage)());
+function scopes(): AsyncLocalStorage<Scope> {
+  if (storage) return storage;
+  // An agent inside a tool passes the errors of its own tools to its model. Only telemetry reports them.
+  registerTelemetry({
+    onToolExecutionEnd({ toolOutput }) {
+      const scope = storage?.getStore();
+      if (scope?.tool === undefined || toolOutput.type !== 'tool-error') return;
+      if (isErrorForWorker(toolOutput.error)) scope.fail(toolOutput.error);
+    },
+  });
+  return (storage = new (process.getBuiltinModule('node:async_hooks').AsyncLocalStorage)());
+}
 
 export class Work {
   readonly root: WorkUnit = new WorkUnit();
@@ -43,7 +56,9 @@ export class Work {
     call: (unit: WorkUnit) => Promise<Result>,
   ): Promise<Result> {
     try {
-      return await scopes().run({ owner: this, unit, tool }, call, unit);
+      return await new Promise((resolve, fail) => {
+        scopes().run({ owner: this, unit, tool, fail }, call, unit).then(resolve, fail);
+      });
     } finally {
       unit.end();
     }

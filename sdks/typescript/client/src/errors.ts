@@ -49,6 +49,8 @@ export interface Problem {
   readonly first_available?: number;
   /** With `payload_too_large`: the largest request that the server accepts. */
   readonly limit_bytes?: number;
+  /** With `conflict`, of a retry that would only replay a stored error: the step from which the run can be retried. */
+  readonly from_step?: string;
   /** With `region_not_allowed`: the region of the node that rejected the request. */
   readonly region?: string;
   /** With `region_not_allowed`: the regions that may serve the request. */

@@ -94,6 +94,8 @@ export {
   type RunHandler,
   type RunHandlers,
   type RunTask,
+  type StepRetry,
+  type WorkerRunContext,
 } from './runs/context.js';
 export {
   type OutputEvent,
@@ -108,13 +110,14 @@ export {
 export type {
   EventsOptions,
   ListRunsOptions,
+  RetryRunOptions,
   RunPool,
   Runs,
   RunsOptions,
   SendOptions,
   WaitOptions,
 } from './runs/runs.js';
-export type { ServeOptions } from './runs/turn.js';
+export type { ServeOptions } from './runs/worker/turn.js';
 export { getFile, putFile, type PutFileOptions } from './streams/files.js';
 export type { StreamReader, StreamReadOptions } from './streams/reader.js';
 export type {

@@ -41,7 +41,7 @@ import type {
   ReadOptions,
   WriteOptions,
 } from './request-options.js';
-import type { RequestLimit } from './runs/request-limit.js';
+import type { RequestLimit } from './runs/protocol/request-limit.js';
 import type { Embedder, SearchHit, SearchQuery } from './search.js';
 import type { SessionPositions } from './session.js';
 import type { Operation } from './sharing/format.js';
@@ -519,7 +519,7 @@ export class Namespace<Body = unknown> {
       const send = (): Promise<LeaseRecord> => requests.renew(lease, ttl, limits);
       return limit ? limit.run(send, limits.attemptMs) : send();
     };
-    return new Lease(record, { ...requests, renew }, ttlSeconds, sinceMs);
+    return new Lease(record, { ...requests, renew }, ttlSeconds, sinceMs, requestedMs);
   }
 
   /**

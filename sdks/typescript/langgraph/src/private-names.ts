@@ -23,9 +23,16 @@ export const START_METHOD = '_streamIterator';
 export const isSubtask = (metadata: Readonly<Record<string, unknown>> | undefined): boolean =>
   Array.isArray((metadata?.['langgraph_path'] as unknown[] | undefined)?.[1]);
 
-/** Makes LangGraph treat an error like `signal`, one of its own errors for control flow. */
-export function disguise(error: object, signal: Error): void {
+/** Makes LangGraph treat an error like `signal`, one of its own errors for control flow. Returns the function that undoes it. */
+export function disguise(error: object, signal: Error): () => void {
+  const own = Object.getOwnPropertyDescriptors(error);
   const fields = { name: signal.name, is_bubble_up: true, interrupts: [] };
   for (const [name, value] of Object.entries(fields))
-    Object.defineProperty(error, name, { value, configurable: true });
+    Reflect.defineProperty(error, name, { value, configurable: true });
+  return () => {
+    for (const name of Object.keys(fields)) {
+      Reflect.deleteProperty(error, name);
+      if (own[name]) Reflect.defineProperty(error, name, own[name]);
+    }
+  };
 }

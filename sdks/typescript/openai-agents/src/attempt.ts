@@ -8,22 +8,23 @@ import { isDeepStrictEqual } from 'node:util';
 import {
   ChildRunError,
   QuestionTimeoutError,
-  RetryLater,
   type RunContext,
   RunFailed,
   RunInterrupted,
+  type StepRetry,
 } from '@agentstate/client';
-import { WorkUnit } from '@agentstate/client/session-log';
+import { isErrorForWorker, WorkUnit } from '@agentstate/client/session-log';
 import * as sdk from '@openai/agents-core';
 import type { HeldSession, Write } from './held-session.js';
 import { intercept } from './interception.js';
 import { type AnyAgent, isPaused, type State, withoutResponse } from './private-names.js';
 import { Progress } from './progress.js';
 import { ToolCalls } from './tool-calls.js';
+import { unwrapped } from './tool-errors.js';
 
 const REJECTED_STATUSES: unknown[] = [400, 404, 413, 422];
 /** The SDK wraps these errors of a tool, but the worker needs them unchanged. */
-const ERRORS_OF_RUNS = [RunFailed, RetryLater, ChildRunError, QuestionTimeoutError].map(({ name }) => name);
+const ERRORS_OF_WAITS = [ChildRunError, QuestionTimeoutError].map(({ name }) => name);
 const FINAL_ERRORS = [
   sdk.UserError,
   sdk.MaxTurnsExceededError,
@@ -75,9 +76,10 @@ export class Attempt {
     agent: AnyAgent,
     private readonly session: HeldSession,
     config: Partial<sdk.RunConfig>,
+    retry: StepRetry | undefined,
   ) {
     this.progress = new Progress(run);
-    this.calls = new ToolCalls(run, this.root, {
+    this.calls = new ToolCalls(run, this.root, retry, {
       step: () => this.step,
       stored: () => this.progress.fields.results ?? [],
       // The next checkpoint throws the error.
@@ -289,7 +291,8 @@ export class Attempt {
   /** Fails the run if another attempt would end with the same error. */
   private async failure(error: unknown): Promise<unknown> {
     const cause = error instanceof sdk.ToolCallError ? error.error : undefined;
-    if (cause && ERRORS_OF_RUNS.includes(cause.name)) return cause;
+    if (isErrorForWorker(unwrapped(error))) return unwrapped(error);
+    if (cause && ERRORS_OF_WAITS.includes(cause.name)) return cause;
     // The message stays out of the session, or the provider would reject all later runs.
     if (REJECTED_STATUSES.includes((error as { status?: unknown } | undefined)?.status) && this.isInModelCall)
       return new RunFailed(`the provider rejected the request: ${String(error)}`, { cause: error });

@@ -1,5 +1,6 @@
 // The parts of the SDK that it doesn't document, and their check at import.
 import { Agent, type FunctionCallItem, RunContext, RunState, type Tool } from '@openai/agents-core';
+import { canInterceptErrors } from './error-function.js';
 
 // eslint-disable-next-line @typescript-eslint/no-explicit-any -- The SDK's own type of any agent.
 export type AnyAgent = Agent<any, any>;
@@ -29,8 +30,8 @@ function isSupported(): boolean {
   }
 }
 
-if (!isSupported())
+if (!isSupported() || !canInterceptErrors)
   // eslint-disable-next-line no-console -- A handler has no logger, and the worker warns in the same way.
   console.warn(
-    'this version of @openai/agents-core differs from the supported ones, so runAgent may resume handoffs and agents inside tools incorrectly; upgrade @agentstate/openai-agents',
+    'this version of @openai/agents-core differs from the supported ones, so runAgent may resume handoffs and agents inside tools incorrectly, or pass RetryLater to the model; upgrade @agentstate/openai-agents',
   );

@@ -5,6 +5,8 @@ import { isRecord } from './session.js';
 
 /** Fits into a result of 1 MiB, even at six bytes per character. */
 const PART_CHARACTERS = 131_072;
+/** The session has the items of the stored steps, so no retry may discard those. */
+const CHECKPOINT = { checkpoint: true };
 
 interface Part {
   readonly text: string;
@@ -40,7 +42,7 @@ export class Progress<Fields extends object> {
     const missing = new RangeError('this step is not stored yet');
     for (;;) {
       try {
-        return await this.run.once<Part>(name, () => Promise.reject(missing));
+        return await this.run.once<Part>(name, () => Promise.reject(missing), CHECKPOINT);
       } catch (error) {
         if (error === missing) return undefined;
         if (!(error instanceof RangeError)) throw error;
@@ -58,7 +60,7 @@ export class Progress<Fields extends object> {
         // The server refuses half of a surrogate pair.
         if (/[\udc00-\udfff]/.test(text.charAt(end))) end++;
         const part: Part = { text: text.slice(start, end), first: start === 0, last: end >= text.length };
-        await this.run.once(`runAgent/${this.parts}`, () => part);
+        await this.run.once(`runAgent/${this.parts}`, () => part, CHECKPOINT);
       }
       this.fields = fields;
       this.run.progressed();

@@ -1,5 +1,6 @@
 // The handler that serves an agent.
-import { type Client, type RunContext, RunFailed, type RunHandler } from '@agentstate/client';
+import { type Client, type RunContext, RunFailed, type RunHandler, type StepRetry } from '@agentstate/client';
+import { checkedPolicy } from '@agentstate/client/session-log';
 import type { AgentInputItem, RunConfig, StreamRunOptions } from '@openai/agents-core';
 import { Attempt } from './attempt.js';
 import { HeldSession } from './held-session.js';
@@ -15,6 +16,8 @@ export interface RunAgentOptions<Context = unknown> extends Omit<
 > {
   /** The context of tools: a value, or a function of the run. */
   readonly context?: Context | ((run: RunContext<Input>) => Context | Promise<Context>);
+  /** Calls a function tool again after an error, before the model gets that error. Default: no such retries. */
+  readonly retry?: StepRetry;
   /** The configuration of the SDK's `Runner`. */
   readonly runConfig?: Partial<RunConfig>;
   /** The session expires as a whole after this time without a write. Default: never. */
@@ -29,8 +32,9 @@ export interface RunAgentOptions<Context = unknown> extends Omit<
 export function runAgent<Context = unknown>(
   agent: AnyAgent,
   client: Client,
-  { context, runConfig = {}, ttlMinutes, ...options }: RunAgentOptions<Context> = {},
+  { context, retry, runConfig = {}, ttlMinutes, ...options }: RunAgentOptions<Context> = {},
 ): RunHandler {
+  checkedPolicy(retry);
   return async (run) => {
     if (typeof run.input !== 'string' && !Array.isArray(run.input))
       throw new RunFailed('the input is not a message; send a string or an array of input items');
@@ -40,7 +44,7 @@ export function runAgent<Context = unknown>(
       namespace: run.namespace,
       ttlMinutes,
     });
-    const attempt = new Attempt(run as RunContext<Input>, agent, new HeldSession(session), runConfig);
+    const attempt = new Attempt(run as RunContext<Input>, agent, new HeldSession(session), runConfig, retry);
     return attempt.advance(value, options);
   };
 }

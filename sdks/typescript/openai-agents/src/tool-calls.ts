@@ -1,17 +1,25 @@
 // Follows the tool calls of the served agent: it holds the run for them, and stores and replays their results.
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { RunContext } from '@agentstate/client';
+import type { RunContext, StepRetry } from '@agentstate/client';
 import type { WorkUnit } from '@agentstate/client/session-log';
 import * as sdk from '@openai/agents-core';
 import { copyWith } from './copy.js';
 import { isAgent } from './private-names.js';
 import { invokeWithTimeout } from './timeout.js';
+import { followInnerAgents, invokeForWorker, invokeWithRetry } from './tool-errors.js';
 
 /** The tool call, guardrail or model call that the current code belongs to. */
 interface Scope {
   readonly owner: ToolCalls;
   readonly unit: WorkUnit;
-  readonly call?: { readonly id: string; readonly task: string };
+  readonly call?: Call;
+}
+
+interface Call {
+  readonly id: string;
+  readonly task: string;
+  /** An error for the worker from the tool of an inner agent. The `errorFunction` of `asTool` turns it into text. */
+  innerError?: unknown;
 }
 
 /** The results of the current step that the model receives as text. */
@@ -31,13 +39,18 @@ export class ToolCalls {
   private readonly returnedText = new Set<string>();
 
   constructor(
-    run: RunContext,
+    private readonly run: RunContext,
     private readonly root: WorkUnit,
+    private readonly retry: StepRetry | undefined,
     private readonly results: Results,
   ) {
     run.adapt({
       taskOf: () => this.scope?.call && { id: this.scope.call.task, isTool: true },
       onWait: () => (this.scope?.unit ?? root).wait(),
+    });
+    followInnerAgents(() => {
+      const call = SCOPE.getStore()?.call;
+      return call && ((error) => void (call.innerError ??= error));
     });
   }
 
@@ -60,7 +73,9 @@ export class ToolCalls {
     runner.on('agent_tool_end', (_context, _agent, tool, text, { toolCall: call }) => {
       const id = idOf(call);
       const hasResult = isAgent(tool) ? text !== 'aborted' : this.returnedText.has(id);
-      const isNew = call.type === 'function_call' && hasResult && this.storedText(id) === undefined;
+      const innerError = this.scope?.call?.innerError as Error | undefined;
+      const isNew =
+        call.type === 'function_call' && hasResult && !innerError && this.storedText(id) === undefined;
       // A replay skips a finished tool, so the write of its result is no part of it.
       if (isNew)
         void SCOPE.run({ owner: this, unit: this.root }, () =>
@@ -69,6 +84,7 @@ export class ToolCalls {
       this.returnedText.delete(id);
       this.open.get(id)?.end();
       this.open.delete(id);
+      if (innerError) throw innerError;
     });
   }
 
@@ -133,7 +149,23 @@ export class ToolCalls {
     if (!scope?.call) return tool.invoke;
     const text = this.storedText(scope.call.id);
     if (text !== undefined) return () => Promise.resolve(text);
-    return (...values) => invokeWithTimeout(tool, scope.unit, ...values);
+    const { call, unit } = scope;
+    const invoke: typeof tool.invoke = (...values) => this.invoke(tool, call, ...values);
+    return (...values) => invokeWithTimeout({ ...tool, invoke }, unit, ...values);
+  }
+
+  private invoke(
+    tool: sdk.FunctionTool,
+    call: Call,
+    ...[context, input, details]: Parameters<sdk.FunctionTool['invoke']>
+  ): Promise<unknown> {
+    const { run, retry } = this;
+    const invoke = (): Promise<unknown> => {
+      call.innerError = undefined;
+      return tool.invoke(context, input, details);
+    };
+    if (!retry || isAgent(tool)) return invokeForWorker(invoke);
+    return invokeWithRetry(run, `runAgent/tries/${call.task}`, retry, invoke, details?.signal);
   }
 
   /** A stored result has passed its guardrails. */

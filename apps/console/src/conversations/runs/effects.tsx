@@ -17,9 +17,11 @@ const KINDS = new Map([
   ['child', 'Child run'],
 ]);
 
-/** The notes of an SDK, the times of closed sleeps and the mark of a successor are stored as results, too. */
+/** The notes and records of an SDK, the times of closed sleeps and the mark of a successor are stored as results, too. */
 function isEffect({ body, tags }: StoredObject): boolean {
-  return !('successor' in tags) && !/^(?:notes\.\d+|closed_sleep)$/.test(textAt(body, 'call') ?? '');
+  return (
+    !('successor' in tags) && !/^(?:notes\.\d+|closed_sleep|tries|causes)$/.test(textAt(body, 'call') ?? '')
+  );
 }
 
 /** Returns `undefined` for the present. A failed run keeps its results until its successor takes them over. */
@@ -91,7 +93,11 @@ function Effect({
         {kind !== undefined && (
           <span className={kind === 'error' ? 'badge bad' : 'badge'}>{KINDS.get(kind) ?? 'Other'}</span>
         )}
-        {kind === undefined && value === undefined && <span className="badge warn">Begun, no result</span>}
+        {kind === undefined && value === undefined && (
+          <span className="badge warn">
+            {at(body, 'discarded') === true ? 'Discarded by a retry' : 'Begun, no result'}
+          </span>
+        )}
         <time className="muted" dateTime={ts} title={ts}>
           {clock(ts)}
         </time>

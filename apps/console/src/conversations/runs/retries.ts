@@ -1,5 +1,5 @@
 // Turns a selection of failed runs into retries of their roots, and sends those.
-import { type Client, NotFoundError } from '#client';
+import { ApiError, type Client, NotFoundError } from '#client';
 import { keyOfRun, type ListedRun } from '../../api/runs';
 
 /** Over HTTP/1.1, all tabs of a browser share six connections. */
@@ -10,6 +10,11 @@ export type SelectedRun = Pick<ListedRun, 'namespace' | 'id' | 'thread' | 'statu
 export interface Refusal {
   readonly run: SelectedRun;
   readonly error: Error;
+}
+
+/** Returns the call whose stored error has caused a refusal. */
+export function stepOf({ error }: Refusal): string | undefined {
+  return error instanceof ApiError ? error.problem.from_step : undefined;
 }
 
 export interface RetryPlan {
@@ -68,14 +73,14 @@ export async function planRetries(
 /** Calls `onResult` for each run, with its refusal if there is one. After an abort, it starts no further retry. */
 export function sendRetries(
   client: Client,
-  roots: readonly SelectedRun[],
+  retries: readonly { readonly run: SelectedRun; readonly fromStep?: string | undefined }[],
   signal: AbortSignal,
   onResult: (refusal?: Refusal) => void,
 ): Promise<void> {
-  return forEach(roots, signal, (run) =>
+  return forEach(retries, signal, ({ run, fromStep }) =>
     client
       .runs(run.namespace)
-      .retry(run.id)
+      .retry(run.id, { fromStep })
       .then(
         () => onResult(),
         (error: Error) => onResult({ run, error }),

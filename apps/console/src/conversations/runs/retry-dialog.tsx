@@ -5,7 +5,7 @@ import { keyOfRun } from '../../api/runs';
 import { count, namespacesOf, number } from '../../values/format';
 import { Modal, useWrite } from '../../widgets/dialogs';
 import { messageOf, ReadState } from '../../widgets/notices';
-import { planRetries, type Refusal, type RetryPlan, type SelectedRun, sendRetries } from './retries';
+import { planRetries, type Refusal, type RetryPlan, type SelectedRun, sendRetries, stepOf } from './retries';
 import { hrefOfRun } from './threads';
 
 const ROWS = 20;
@@ -32,11 +32,18 @@ function Retries({ plan, onClose }: Pick<Props, 'onClose'> & { plan: RetryPlan }
   const { roots, children, skipped } = plan;
   const [retried, setRetried] = useState(0);
   const [refusals, setRefusals] = useState<readonly Refusal[]>([]);
+  const lasting = refusals.filter((refusal) => stepOf(refusal) !== undefined);
   const stop = useRef<AbortController>(undefined);
   useEffect(() => () => stop.current?.abort(), []);
   const { mutate, isIdle, isPending } = useWrite((client) => {
+    // The second round repeats the steps whose stored errors have caused refusals.
+    const retries =
+      lasting.length > 0
+        ? lasting.map((refusal) => ({ run: refusal.run, fromStep: stepOf(refusal) }))
+        : roots.map((run) => ({ run }));
+    setRefusals((earlier) => earlier.filter((refusal) => !lasting.includes(refusal)));
     stop.current = new AbortController();
-    return sendRetries(client, roots, stop.current.signal, (refusal) =>
+    return sendRetries(client, retries, stop.current.signal, (refusal) =>
       refusal ? setRefusals((earlier) => [...earlier, refusal]) : setRetried((earlier) => earlier + 1),
     );
   });
@@ -60,7 +67,13 @@ function Retries({ plan, onClose }: Pick<Props, 'onClose'> & { plan: RetryPlan }
         </p>
       )}
       <Refusals title="Refused" refusals={refusals} onOpen={onClose} />
-      {refusals.some(({ error }) => error instanceof ConflictError) && (
+      {lasting.length > 0 && (
+        <small>
+          A retry from the failed step repeats that step and all later ones, with the same idempotency keys.
+          Check first that no later step has undone an earlier one, as a refund does.
+        </small>
+      )}
+      {refusals.some((refusal) => refusal.error instanceof ConflictError && !lasting.includes(refusal)) && (
         <small>To start a refused run over, open it and select Send again. That repeats its steps.</small>
       )}
       <Refusals title="Skipped" refusals={skipped} onOpen={onClose} />
@@ -69,6 +82,11 @@ function Retries({ plan, onClose }: Pick<Props, 'onClose'> & { plan: RetryPlan }
         <button onClick={({ detail }) => detail > 1 || onClose()}>
           {isAsking ? 'Cancel' : isPending ? 'Stop' : 'Close'}
         </button>
+        {lasting.length > 0 && !isPending && (
+          <button className="primary" onClick={({ detail }) => detail > 1 || mutate()}>
+            Retry {count(lasting.length, 'run')} from the failed step
+          </button>
+        )}
         {isAsking && (
           <button className="primary" onClick={({ detail }) => detail > 1 || mutate()}>
             Retry {count(roots.length, 'run')}

@@ -179,6 +179,9 @@ class ProblemView {
   @ApiProperty({ required: false, type: 'integer', description: 'Only with payload_too_large' })
   limit_bytes?: number;
 
+  @ApiProperty({ required: false, description: 'Only for a retry that would get a stored error again' })
+  from_step?: string;
+
   @ApiProperty({ required: false, description: 'Holder of the lease; only with lease_held and lease_lost' })
   owner?: string;
 

@@ -63,22 +63,31 @@ export class RunReads {
         return journalJson({ events, next: `e${position.id}` });
     }
     const after = cursor.startsWith(RESULTS_START) ? cursor.slice(1) : undefined;
-    const request = {
-      kind: 'list',
-      ns: caller.ns,
-      prefix: resultsOf(at.run.key),
-      limit: LIMITS.pageRows,
-      cursor: after,
-    } as const;
-    const { outcome } = await this.engine.read(request, optionsOf(caller, at.seq));
-    if (outcome.kind === 'rejected') throw rejection(outcome);
-    if (outcome.kind !== 'page') throw new Error(`expected a page from the engine, got ${outcome.kind}`);
-    const { objects, nextCursor } = outcome;
+    const { objects, nextCursor } = await this.results(caller, at, after);
     return journalJson({
       events,
       results: objects.map(bodyOf),
       next: nextCursor && RESULTS_START + nextCursor,
     });
+  }
+
+  /** Returns a page of the objects with the results of a run. */
+  async results(
+    caller: Caller,
+    { run, seq }: RunAt,
+    cursor: string | undefined,
+  ): Promise<{ readonly objects: readonly Uint8Array[]; readonly nextCursor?: string | undefined }> {
+    const request = {
+      kind: 'list',
+      ns: caller.ns,
+      prefix: resultsOf(run.key),
+      limit: LIMITS.pageRows,
+      cursor,
+    } as const;
+    const { outcome } = await this.engine.read(request, optionsOf(caller, seq));
+    if (outcome.kind === 'rejected') throw rejection(outcome);
+    if (outcome.kind !== 'page') throw new Error(`expected a page from the engine, got ${outcome.kind}`);
+    return outcome;
   }
 }
 

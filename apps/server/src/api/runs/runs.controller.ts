@@ -18,12 +18,14 @@ import { provenanceOf } from '../requests/provenance';
 import { sendJson } from '../responses/responses';
 import { type Done, EngineWrites } from '../writes/engine-writes';
 import { LiveRuns } from './live-runs';
+import { RetryPlans } from './retry-plans';
 import { runJson, RunView } from './run.view';
 import {
   AnswerDto,
   EventsParameters,
   millisecondsOf,
   newRunOf,
+  RetryDto,
   RUN_NAME,
   RunParameters,
   SendRunDto,
@@ -63,6 +65,7 @@ export class RunsController {
     private readonly authorizer: Authorizer,
     private readonly writes: EngineWrites,
     private readonly live: LiveRuns,
+    private readonly plans: RetryPlans,
   ) {}
 
   @Route('POST /v1/:ns/runs', {
@@ -179,7 +182,7 @@ export class RunsController {
   @Route('POST /v1/:ns/runs/:id/retry', {
     capability: 'PUT',
     metric: 'run_retry',
-    body: NoParameters,
+    body: RetryDto,
     emptyBody: {},
     query: NoParameters,
     summary: 'Return the run that continues a failed one, and send it if there is none',
@@ -188,8 +191,21 @@ export class RunsController {
     headers: IDEMPOTENCY_HEADERS,
     errors: SEND_ERRORS,
   })
-  async retry(request: HttpRequest, reply: FastifyReply): Promise<void> {
-    sendRun(request, reply, await this.commit(request, reply, { type: 'retry', id: runIdOf(request) }));
+  async retry(request: HttpRequest<RetryDto>, reply: FastifyReply): Promise<void> {
+    const { access, headers, body } = request;
+    const id = runIdOf(request);
+    const fromStep = body.from_step ?? undefined;
+    refuseConditions(headers, ALL_CONDITIONS, 'does not apply to runs');
+    if (fromStep === undefined) await this.plans.refuseIfInVain(access, id);
+    for (const action of fromStep === undefined ? [] : await this.plans.discardsFrom(access, id, fromStep)) {
+      const command = { kind: 'runs', ns: access.ns, action, provenance: provenanceOf(request) } as const;
+      await this.writes.commit(request, reply, command).catch((error: unknown) => {
+        // A concurrent retry may have sent the successor, which is then the result of this one.
+        return this.plans.rethrowUnlessContinued(access, id, error);
+      });
+    }
+    const isFromStep = fromStep !== undefined || undefined;
+    sendRun(request, reply, await this.commit(request, reply, { type: 'retry', id, isFromStep }));
   }
 
   @Route('POST /v1/:ns/runs/terminate', {

@@ -122,6 +122,14 @@ export class AnswerDto {
   value?: unknown;
 }
 
+export class RetryDto {
+  @OptionalField(RUN_NAME, {
+    description:
+      'Discards the outcome of the effect, question, sleep or child with this name, and all later ones',
+  })
+  from_step?: string | null;
+}
+
 export class RunParameters {
   @OptionalField(wholeNumber(0, LIMITS.claimWaitSeconds), {
     example: 0,

@@ -4,6 +4,7 @@ import { ClaimsModule } from '../claims/claims.module';
 import { WritesModule } from '../writes/writes.module';
 import { LiveRuns } from './live-runs';
 import { NewsController } from './news.controller';
+import { RetryPlans } from './retry-plans';
 import { RunListsController } from './run-lists.controller';
 import { RunReads } from './run-reads';
 import { RunsController } from './runs.controller';
@@ -12,6 +13,6 @@ import { WorkersController } from './workers.controller';
 @Module({
   imports: [AuthModule, ClaimsModule, WritesModule],
   controllers: [RunsController, RunListsController, WorkersController, NewsController],
-  providers: [LiveRuns, RunReads],
+  providers: [RetryPlans, LiveRuns, RunReads],
 })
 export class RunsModule {}

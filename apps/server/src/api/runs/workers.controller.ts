@@ -55,6 +55,12 @@ const LISTENER_HEADER = {
   example: 'f3a9c1',
 };
 
+const SUSPECTS_HEADER = {
+  name: 'Run-Suspects',
+  description: '0 or 1: the number of runs that the worker takes although they may have killed other workers',
+  example: '1',
+};
+
 const AGENTS = rule({ type: [String], minItems: 1, maxItems: LIMITS.claimAgents }, (value) => {
   const hasLength = Array.isArray(value) && value.length >= 1 && value.length <= LIMITS.claimAgents;
   if (hasLength && value.every((agent) => agent === null || RUN_NAME(agent) === undefined)) return undefined;
@@ -148,6 +154,9 @@ class ClaimedRunView extends JournalView {
   @ApiProperty({ required: false, example: 'f3a9c1', description: 'Run-Listener, if all nodes support it' })
   listener?: string;
 
+  @ApiProperty({ required: false, example: true, description: 'The run may have killed its last workers' })
+  suspect?: true;
+
   @ApiProperty({ type: LeaseView, description: 'The lease of the thread' })
   lease!: LeaseView;
 }
@@ -194,7 +203,7 @@ export class WorkersController {
     response: ClaimedRunView,
     isArray: true,
     empty: 'No run is queued',
-    headers: [...IDEMPOTENCY_HEADERS, LISTENER_HEADER, PREFER_PACKED_HEADER],
+    headers: [...IDEMPOTENCY_HEADERS, LISTENER_HEADER, SUSPECTS_HEADER, PREFER_PACKED_HEADER],
     errors: ['idempotency_key_reused', 'too_many_watchers', 'overloaded', 'not_ready', 'storage_full'],
   })
   async claim(request: ApiRequest<ClaimRunsDto>, reply: ApiReply): Promise<void> {
@@ -207,6 +216,7 @@ export class WorkersController {
       agent: body.agent ?? undefined,
       timeoutMs: millisecondsOf(body.timeout_seconds),
       listener: listenerOf(request),
+      takesSuspect: takesSuspect(request),
       agents: body.agents ?? undefined,
     };
     const filter = runs.agent === undefined ? READY : readyFor(runs.agent);
@@ -361,7 +371,8 @@ export class WorkersController {
     const trace = JSON.stringify(run.text('trace'));
     const isListening = run.listener !== undefined && run.stay?.token === lease.token;
     const listener = isListening ? `"listener":${JSON.stringify(run.listener)},` : '';
-    return `{"run":${runJson(run)},${listener}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
+    const suspect = run.value('suspect') === true ? '"suspect":true,' : '';
+    return `{"run":${runJson(run)},${listener}${suspect}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
   }
 }
 
@@ -370,6 +381,13 @@ function listenerOf({ headers }: ApiRequest): string | undefined {
   const reason = listener === undefined ? undefined : RUN_NAME(listener);
   if (reason !== undefined) throw invalidField(LISTENER_HEADER.name, reason);
   return listener as string | undefined;
+}
+
+function takesSuspect({ headers }: ApiRequest): boolean | undefined {
+  const count = headers['run-suspects'];
+  if (count === undefined) return undefined;
+  if (count !== '0' && count !== '1') throw invalidField(SUSPECTS_HEADER.name, 'must be 0 or 1');
+  return count === '1';
 }
 
 function requireOperation({ ns, capability }: Access, operation: CapabilityOperation): void {

@@ -3,6 +3,7 @@ import { LIMITS } from '#contracts';
 import {
   abandonedQueues,
   candidateOf,
+  countAbandoned,
   countRunning,
   type FreeObject,
   type FreeQueue,
@@ -10,6 +11,8 @@ import {
   isRewinding,
   nameOfNumber,
   readApplied,
+  readRules,
+  Rules,
 } from '#state-machine';
 import type { Replica } from '../../group/replica';
 
@@ -35,7 +38,9 @@ export class TenantRuns {
   private isServed = false;
   private maxRunning: number | undefined;
   private running: number | undefined;
-  /** Read only at the limit, where these queues are the only ones that can be claimed. */
+  /** The running runs whose workers have died. They have no place under the limit, and are counted only there. */
+  private abandonedCount: number | undefined;
+  /** Under older rules, those runs keep their places, so at the limit only their queues can be claimed. */
   private abandoned: readonly DueQueue[] | undefined;
 
   constructor(
@@ -58,24 +63,27 @@ export class TenantRuns {
   }
 
   private get room(): number {
-    const { maxRunning = Infinity, running = 0, taken } = this;
-    return maxRunning - running - taken.size;
+    const { maxRunning = Infinity, running = 0, abandonedCount = 0, taken } = this;
+    return maxRunning - running + abandonedCount - taken.size;
   }
 
   add(queue: FreeQueue): void {
     const front = this.fronts.get(queue.agent);
     if (!front || compareBytes(queue.key, front.key) < 0) this.fronts.set(queue.agent, queue);
     this.abandoned = undefined;
+    this.abandonedCount = undefined;
   }
 
   remove({ agent, key }: FreeQueue): void {
     const front = this.fronts.get(agent);
     if (front && compareBytes(key, front.key) === 0) this.stale.add(agent);
+    this.abandonedCount = undefined;
   }
 
   /** The number of its running runs may have changed. */
   recount(): void {
     this.running = undefined;
+    this.abandonedCount = undefined;
   }
 
   /** Reads the parts of the state that have changed. Must precede {@link oldest} and {@link take}. */
@@ -93,11 +101,12 @@ export class TenantRuns {
     if (this.isLimited) this.running ??= countRunning(reader, this.number);
   }
 
-  /** A run whose worker has died still counts as running, so the limit must not keep it from the next worker. */
+  /** A run whose worker has died is still `running`, but must keep no run from starting. */
   findAbandoned(): void {
     const { reader } = this.replica;
-    const { lastTsMs } = readApplied(reader);
-    if (this.isServed && this.room <= 0) this.abandoned ??= abandonedQueues(reader, this.number, lastTsMs);
+    if (!this.isServed || this.room > 0) return;
+    if (readRules(reader) >= Rules.runErrors) this.abandonedCount ??= countAbandoned(reader, this.number);
+    else this.abandoned ??= abandonedQueues(reader, this.number, readApplied(reader).lastTsMs);
   }
 
   /** Returns the queue of these agents that a claim would get first. */
@@ -130,6 +139,7 @@ export class TenantRuns {
 
   release(queues: readonly FreeObject[]): void {
     for (const { id } of queues) this.taken.delete(id);
+    this.abandonedCount = undefined;
     const ids = new Set(queues.map(({ id }) => id));
     if (this.abandoned?.some(({ id }) => ids.has(id))) this.abandoned = undefined;
   }

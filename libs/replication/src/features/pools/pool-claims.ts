@@ -44,6 +44,7 @@ export interface PoolClaimed {
 /** Turns the claim of a pool into ordinary claims of the namespaces whose turn it is. */
 export class PoolClaims {
   private readonly boards = new Map<string, OfferBoard>();
+  private rounds = 0;
 
   constructor(
     private readonly context: Pick<NodeContext, 'clock' | 'member' | 'routing' | 'router'>,
@@ -132,11 +133,16 @@ export class PoolClaims {
   ): Promise<readonly NamespaceClaim[]> {
     const claims: NamespaceClaim[] = [];
     const errors: unknown[] = [];
-    const claimOne = async ({ ns, limit }: Turn): Promise<void> => {
-      const outcome = await this.parts.claims.claim({ ...request, ns, limit, waitMs: 0 }, limits);
+    // The worker has room for only one suspect, so the namespaces take turns in offering one.
+    const offering = this.rounds++ % Math.max(1, turns.length);
+    const claimOne = async ({ ns, limit }: Turn, at: number): Promise<void> => {
+      const runs = { ...request.runs, takesSuspect: request.runs.takesSuspect && at === offering };
+      const outcome = await this.parts.claims.claim({ ...request, runs, ns, limit, waitMs: 0 }, limits);
       if (outcome.kind === 'done' && outcome.results.length > 0) claims.push({ ns, outcome });
     };
-    await Promise.all(turns.map((turn) => claimOne(turn).catch((error: unknown) => errors.push(error))));
+    await Promise.all(
+      turns.map((turn, at) => claimOne(turn, at).catch((error: unknown) => errors.push(error))),
+    );
     const concernsAll = (error: unknown): boolean =>
       !(error instanceof StateError && OF_ONE_NAMESPACE.includes(error.code));
     if (claims.length === 0 && errors.some(concernsAll)) throw errors.find(concernsAll) as Error;

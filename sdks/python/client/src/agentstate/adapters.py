@@ -17,6 +17,7 @@ from ._concurrency.waiters import AsyncWaiter, Waiter
 from ._concurrency.write_order import Turn, WriteOrder
 from ._frameworks.namespace_scope import NamespaceScope, ScopedStore
 from ._frameworks.sections import Section, SectionTimeoutError
+from ._frameworks.tool_errors import error_for_worker
 from ._frameworks.turn_saver import TurnSaver
 from ._frameworks.waiting_threads import waiting_threads
 from ._frameworks.wrappers import wrap_in_sections
@@ -28,6 +29,7 @@ from .client import Client
 from .errors import ApiError, ConfigurationError, StorageFullError, UnknownRouteError
 from .models import Deletion, Filter
 from .options import Fence
+from .runs._attempt.calls.tries import checked_policy
 from .runs._fallbacks.default_executor import exempt_waiting_threads
 from .runs.context import current_run
 
@@ -45,6 +47,8 @@ __all__ = [
     "Waiter",
     "WriteOrder",
     "Writer",
+    "checked_policy",
+    "error_for_worker",
     "exempt_waiting_threads",
     "waiting_threads",
     "wrap_in_sections",

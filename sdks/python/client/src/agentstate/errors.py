@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import builtins
+from datetime import timedelta
 from typing import Any, Literal
 
 # The longest time to live, delay or timeout: 100 years.
@@ -200,7 +201,8 @@ class RunFailed(AgentStateError):
 class RetryLater(AgentStateError):
     """A handler raises it to fail its attempt, and to set the delay of the retry."""
 
-    def __init__(self, seconds: float) -> None:
+    def __init__(self, seconds: float | timedelta) -> None:
+        seconds = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
         if not isinstance(seconds, (int, float)) or not 0 <= seconds <= MAX_SECONDS:
             raise ConfigurationError(f"the delay of a retry is {seconds!r}; use 0 seconds to 100 years")
         self.seconds = seconds

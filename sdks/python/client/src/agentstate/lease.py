@@ -57,6 +57,10 @@ class _Held:
         self._ttl = ttl_seconds
         self._expires = requested + ttl_seconds
         self._next_renewal = requested + ttl_seconds / _RENEWALS_PER_TTL
+        self.earliest = requested
+        """After a long wait, ``requested`` is an estimate. The lease has certainly not begun before this time."""
+        self.on_renewal: Callable[[], object] = lambda: None
+        """Called in any thread."""
         self._last_duration = 0.0
         self.lost: AgentStateError | None = None
         self.is_released = False
@@ -90,6 +94,11 @@ class _Held:
         """Returns the seconds until the lease expires unless it is renewed."""
         return self._expires - lease_time()
 
+    @property
+    def is_certain(self) -> bool:
+        """Whether the lease can't have expired on the server yet."""
+        return lease_time() < self.earliest + self._ttl
+
     def urgency(self) -> Urgency:
         """Returns the limits of a renewal. If the last one was slow, another endpoint may be no faster."""
         attempt = max(self._ttl / _ATTEMPTS_PER_TTL, 2 * self._last_duration)
@@ -101,6 +110,8 @@ class _Held:
         self._last_duration = lease_time() - sent
         self._expires = sent + self._ttl
         self._next_renewal = sent + self._ttl / _RENEWALS_PER_TTL
+        self.earliest = sent
+        self.on_renewal()
 
     def renewal_failed(self, error: Exception) -> None:
         """Records a failed renewal. Transient errors are retried until the lease expires; others lose the lease."""
@@ -406,7 +417,9 @@ class AsyncClaimed:
 
 def _held_after_wait(record: LeaseRecord, ttl_seconds: float, requested: float) -> _Held:
     """The lease began at an unknown moment of the wait. After a long one, it is renewed at once."""
-    return _Held(record, ttl_seconds, max(requested, lease_time() - ttl_seconds / _RENEWALS_PER_TTL))
+    held = _Held(record, ttl_seconds, max(requested, lease_time() - ttl_seconds / _RENEWALS_PER_TTL))
+    held.earliest = requested
+    return held
 
 
 def claimed_lease(

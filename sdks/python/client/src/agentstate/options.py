@@ -6,7 +6,7 @@ import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Literal, Protocol, TypeVar, Union
 from urllib.parse import urlsplit
 
@@ -210,6 +210,23 @@ class WorkOptions(TypedDict, total=False):
     """Receives the errors of handlers and requests, with their tasks. Default: logs those of tasks."""
 
 
+@dataclass(frozen=True, kw_only=True)
+class StepRetry:
+    """Calls the function of ``once`` again after an error, with the same key, before the handler sees that error.
+
+    If the handler doesn't catch the last error, the run fails.
+    """
+
+    attempts: int = 5
+    """The number of calls, including the first one: 1 to 1,000."""
+    delay_seconds: float | timedelta = 1
+    """The delay before the second call. It doubles with each further one."""
+    max_delay_seconds: float | timedelta | None = None
+    """The limit of that doubling. Default: 60, or ``delay_seconds`` if that is higher."""
+    when: Callable[[Any], bool | float | timedelta | None] | None = None
+    """Returns whether an error is worth another call, or the seconds to wait for it. Default: all errors are."""
+
+
 class ChildOptions(TypedDict, total=False):
     """Options of ``call``, which ``send`` has too."""
 
@@ -217,7 +234,7 @@ class ChildOptions(TypedDict, total=False):
     """Only workers of this agent serve the run. Default: workers without an agent."""
     metadata: Any
     """A JSON value for the application."""
-    timeout_seconds: float | None
+    timeout_seconds: float | timedelta | None
     """The run fails after this much time as ``running``. Default: no limit."""
 
 
@@ -226,21 +243,27 @@ class ServeOptions(TypedDict, total=False):
 
     agent: str | None
     """Serves the runs of this agent. Default: those without an agent. Excludes a mapping of handlers."""
-    timeout_seconds: float | None
+    timeout_seconds: float | timedelta | None
     """A run fails after this much time as ``running``, or after its own limit if that is lower. Default: none."""
-    drain_seconds: float
+    drain_seconds: float | timedelta
     """The longest wait for running effects and steps, after a shutdown or the end of their handler. Default 20."""
-    suspend_after_seconds: float | None
+    suspend_after_seconds: float | timedelta | None
     """A handler that waits this long without a new call is suspended, and replayed after its wait. With 0, every wait
     causes a replay, which is useful in tests. Default: ``AGENTSTATE_SUSPEND_AFTER_SECONDS``, or 60."""
     max_staying: int
     """The number of waiting handlers in memory. Beyond it, the oldest leaves, and is replayed later. Default 250."""
-    ttl_seconds: float
+    ttl_seconds: float | timedelta
     """Seconds after which another worker continues the runs of a worker that died. Default 15."""
     max_attempts: int
     """The number of failed attempts without progress after which a run fails. Default 5."""
-    retry_delay: float
+    retry_delay: float | timedelta
     """Seconds before the first retry after an error. The delay doubles with each retry, up to 5 minutes. Default 1."""
+    retry: StepRetry | None
+    """The retry policy of the effects that have none of their own. Default: none."""
+    version: str | None
+    """Names the deployed code, and turns on two strict rules: a replay starts no new effect before it has reached those
+    that this version has stored, and only a ``TimeoutError`` keeps a wait open. Default: ``AGENTSTATE_WORKER_VERSION``.
+    """
     owner: str
     """The name of the worker. Default: the name of the host and the process id."""
     on_error: Callable[[BaseException, Union[str, None]], None]

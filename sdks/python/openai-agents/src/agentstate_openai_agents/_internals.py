@@ -17,18 +17,21 @@ from typing import Any
 import agents
 from agents.memory import session
 from agents.tool import default_tool_timeout_error_message
-from agentstate import RunTask
-from agentstate.adapters import Section, SectionTimeoutError, wrap_in_sections
+from agentstate import RunTask, StepRetry
+from agentstate.adapters import Section, SectionTimeoutError, error_for_worker, wrap_in_sections
 
 _Original = Callable[..., Any]
 _REPEATS = "a tool or a model call can run again if a parallel one waits"
 _TIMES_OUT = "the timeouts of tools also count waits"
+_REACHES_MODEL = "RetryLater and RunFailed of a tool can reach the model"
 # Without a snapshot, the SDK compacts a session through the public methods.
 _SNAPSHOT = getattr(session, "_CompactionSnapshot", None)
 take_history_window = getattr(agents.SessionABC, "_take_history_window", lambda _: None)
 
 NAME_OF_CALL: ContextVar[Callable[[str], str]] = ContextVar("agentstate.name_of_call", default=str)
 """Makes the id of a tool call unique in its run."""
+RETRY: ContextVar[StepRetry | None] = ContextVar("agentstate.retry", default=None)
+"""The retry policy for the tools of the served agent."""
 
 
 def add_session_methods(session_class: Any, read_snapshot: Callable[..., Any]) -> None:
@@ -63,6 +66,8 @@ async def _hold_tool(original: _Original, *args: Any, tool_call: Any, **named: A
     """It includes the tool's guardrails and hooks. An inner agent starts again with new ids, so they name no task."""
     parent = Section.current()
     is_inner = parent is None or parent.parent is not None
+    if is_inner:
+        RETRY.set(None)
     with Section(None if is_inner else RunTask(NAME_OF_CALL.get()(tool_call.call_id), is_tool=True)):
         return await original(*args, tool_call=tool_call, **named)
 
@@ -91,6 +96,48 @@ async def _limit_tool(original: _Original, *, function_tool: agents.FunctionTool
     return replace(result, is_sdk_generated_error=tool.timeout_error_function is None)
 
 
+async def _retry_tool(original: _Original, invoker: Any, /, ctx: Any, input: str) -> Any:
+    """The tries are an effect without a result, because the adapter stores that after the tool's guardrails."""
+    section, retry = Section.current(), RETRY.get()
+    if not (retry and section and section.task) or invoker._function_tool._is_agent_tool:
+        return await original(invoker, ctx, input)
+    name = f"run_agent/tries/{section.task.id}"
+
+    async def invoke(*arguments: Any) -> Any:
+        outcome: dict[str, Any] = {}
+
+        async def call_tool(_: str) -> None:
+            try:
+                outcome["result"] = await invoker._invoke_tool_impl(*arguments)
+            except agents.ModelBehaviorError as error:
+                # Another try would get the same arguments.
+                outcome["error"] = error
+
+        await section.run.once(name, call_tool, retry=retry)
+        if "error" in outcome:
+            raise outcome["error"]
+        # Without an outcome, an earlier attempt has ended between the last try and the write of its result.
+        return outcome["result"] if outcome else await invoker._invoke_tool_impl(*arguments)
+
+    retrying = copy(invoker)
+    retrying._invoke_tool_impl = invoke
+    return await original(retrying, ctx, input)
+
+
+async def _format_error(original: _Original, *, error: BaseException, **named: Any) -> Any:
+    """With ``None``, the SDK raises the error."""
+    return None if error_for_worker(error) else await original(error=error, **named)
+
+
+def _format_error_of_action(original: _Original, error: Any) -> Any:
+    if isinstance(error, Exception) and error_for_worker(error):
+        raise error
+    return original(error)
+
+
+wrap_in_sections("agents.tool._FailureHandlingFunctionToolInvoker.__call__", _retry_tool, "the option retry is ignored")
+wrap_in_sections("agents.tool.maybe_invoke_function_tool_failure_error_function", _format_error, _REACHES_MODEL)
+wrap_in_sections("agents.run_internal.tool_actions.format_shell_error", _format_error_of_action, _REACHES_MODEL)
 wrap_in_sections("agents.run_internal.tool_execution._FunctionToolBatchExecutor._run_single_tool", _hold_tool, _REPEATS)
 wrap_in_sections("agents.run_internal.tool_execution._invoke_function_tool_with_metadata", _limit_tool, _TIMES_OUT)
 wrap_in_sections("agents.run_internal.run_loop.get_response_with_retry", _hold, _REPEATS)

@@ -44,7 +44,7 @@ class Progress:
 
         while not is_missing:
             with suppress(LookupError):
-                return await self._run.once(name, refuse)
+                return await self._run.once(name, refuse, checkpoint=True)
 
     async def save(self, fields: dict[str, Any], *, replace: bool = False) -> None:
         """Adds fields, or replaces all. The output so far is committed before them."""
@@ -62,7 +62,7 @@ class Progress:
             for start in range(0, len(text), _PART_CHARACTERS):
                 end = start + _PART_CHARACTERS
                 part = {"text": text[start:end], "first": start == 0, "last": end >= len(text)}
-                await self._run.once(f"run_agent/{self._parts}", lambda _: part)  # noqa: B023
+                await self._run.once(f"run_agent/{self._parts}", lambda _: part, checkpoint=True)  # noqa: B023
                 self._parts += 1
             self.fields = new
             self._run.progressed()

@@ -8,10 +8,19 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import agents
-from agentstate import AsyncClient, AsyncRunContext, ChildRunError, QuestionTimeoutError, RunFailed, RunInterrupted
-from agentstate.adapters import Section, exempt_waiting_threads
+from agentstate import (
+    AsyncClient,
+    AsyncRunContext,
+    ChildRunError,
+    QuestionTimeoutError,
+    RunFailed,
+    RunInterrupted,
+    StepRetry,
+)
+from agentstate.adapters import Section, checked_policy, exempt_waiting_threads
 
 from ._attempt import Attempt
+from ._internals import RETRY
 from ._session import AgentStateSession
 
 _REJECTED_STATUSES = (400, 404, 413, 422)
@@ -23,16 +32,19 @@ def run_agent(
     *,
     context: Any = None,
     ttl_minutes: float | None = None,
+    retry: StepRetry | None = None,
     **options: Any,
 ) -> Callable[[AsyncRunContext], Awaitable[Any]]:
     """Returns a handler for ``runs.serve``. A run's input is the user's message, and its thread is the session.
 
     The handler emits the model's text, asks for the approvals of tools, and returns the final output as JSON.
-    ``context`` is a value, or a function of the run. ``ttl_minutes`` is that of the session. ``Runner.run_streamed``
-    gets the other options, such as ``max_turns``, ``hooks`` and ``run_config``.
+    ``context`` is a value, or a function of the run. ``ttl_minutes`` is that of the session. ``retry`` calls a
+    function tool again after an error, before the model gets that error. ``Runner.run_streamed`` gets the other
+    options, such as ``max_turns``, ``hooks`` and ``run_config``.
 
     The session is in the namespace of its run, so one handler serves all tenants of a pool.
     """
+    checked_policy(retry)
 
     async def handle(run: AsyncRunContext) -> Any:
         if not isinstance(run.input, str | list):
@@ -41,6 +53,7 @@ def run_agent(
         value = await value if inspect.isawaitable(value) else value
         session = AgentStateSession(client, run.thread, namespace=run.namespace, ttl_minutes=ttl_minutes)
         exempt_waiting_threads()
+        RETRY.set(retry)
         with Section.of_attempt():
             attempt = Attempt(run, agent, session, value, options)
             try:

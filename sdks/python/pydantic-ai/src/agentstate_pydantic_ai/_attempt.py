@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Any, get_args
 
 import pydantic_ai as ai
-from agentstate import AsyncRunContext, RunFailed, RunInterrupted
+from agentstate import AsyncRunContext, RunFailed, RunInterrupted, StepRetry
 from agentstate.adapters import TurnSaver
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.capabilities import Hooks
@@ -23,6 +23,7 @@ from pydantic_ai.messages import repair_messages
 from pydantic_ai.models import ModelRequestContext
 from pydantic_core import to_jsonable_python
 
+from ._errors import ErrorsForWorker
 from ._store import AgentStateConversationStore
 from ._tools import StoredTools
 from ._waits import CallSections
@@ -55,7 +56,9 @@ class Attempt:
         """Whether an earlier attempt has got an answer or run a tool. Its messages were stored before."""
         return any(map(_OWN_STEP.match, [*self._run.answers, *self._run.unreached_steps]))
 
-    async def finish(self, agent: AbstractAgent[Any, Any], prompt: Any, options: dict[str, Any]) -> Any:
+    async def finish(
+        self, agent: AbstractAgent[Any, Any], prompt: Any, options: dict[str, Any], retry: StepRetry | None
+    ) -> Any:
         """Returns the output."""
         await self._load()
         if not self._own and self._has_finished_steps():
@@ -72,8 +75,9 @@ class Attempt:
         )
         if not _includes_deferred(options.get("output_type") or agent.output_type):
             hooks.on.deferred_tool_calls(lambda _, *, requests: self._ask(requests))
-        tools = StoredTools(self._run, lambda: self._step)
-        sections = CallSections(self._on_result)
+        errors = ErrorsForWorker()
+        tools = StoredTools(self._run, lambda: self._step, retry, errors)
+        sections = CallSections(self._on_result, errors)
         options = {**options, "capabilities": [*options.get("capabilities", ()), hooks, tools, sections]}
         while True:
             conversation = self._conversation

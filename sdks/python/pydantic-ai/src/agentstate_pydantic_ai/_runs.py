@@ -5,8 +5,8 @@ import inspect
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from agentstate import AsyncRunContext, RunFailed, RunInterrupted
-from agentstate.adapters import Section
+from agentstate import AsyncRunContext, RunFailed, RunInterrupted, StepRetry
+from agentstate.adapters import Section, checked_policy
 from pydantic import TypeAdapter, ValidationError
 from pydantic_ai import UserContent
 from pydantic_ai.agent import AbstractAgent
@@ -34,16 +34,18 @@ def run_agent(
     *,
     deps: Any = None,
     scope: str | Callable[[AsyncRunContext], str | Awaitable[str]] | None = None,
+    retry: StepRetry | None = None,
     **options: Any,
 ) -> Callable[[AsyncRunContext], Awaitable[Any]]:
     """Returns a handler for ``runs.serve``. A run's input is the user's prompt, and its thread is the conversation.
 
     The handler emits the model's text, asks for the results of deferred tools, and returns the output as JSON.
-    ``deps`` and ``scope`` are values, or functions of the run. ``agent.run`` gets the other options, such as
-    ``usage_limits``.
+    ``deps`` and ``scope`` are values, or functions of the run. ``retry`` calls a tool again after an error that would
+    fail the attempt. ``agent.run`` gets the other options, such as ``usage_limits``.
 
     The store needs the namespace of the runs or, in a pool, their pattern.
     """
+    checked_policy(retry)
 
     async def handle(run: AsyncRunContext) -> Any:
         own_store = store.for_run(run)
@@ -60,7 +62,7 @@ def run_agent(
         with Section.of_attempt(thread_exemption()):
             attempt = Attempt(run, own_store, own_scope)
             try:
-                return await attempt.finish(agent, prompt, arguments)
+                return await attempt.finish(agent, prompt, arguments, retry)
             except (asyncio.CancelledError, RunInterrupted) as error:
                 # A stopped child continues from its last step if its parent is retried.
                 if run.is_stopped and run.parent is None and (cancelled := RunCancelled.from_cancellation(error)):

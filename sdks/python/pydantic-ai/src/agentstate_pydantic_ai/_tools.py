@@ -4,12 +4,14 @@ import uuid
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from agentstate import AsyncRunContext, RunTask
+from agentstate import AsyncRunContext, RunTask, StepRetry
 from agentstate.adapters import Section
 from pydantic import TypeAdapter
 from pydantic_ai import RunContext, ToolCallPart, ToolDefinition, ToolReturn, exceptions
 from pydantic_ai.capabilities import AbstractCapability
 from pydantic_core import to_json
+
+from ._errors import ErrorsForWorker
 
 _RETURN: TypeAdapter[ToolReturn[Any]] = TypeAdapter(ToolReturn)
 # Fits into a result of 1 MiB, even at four bytes per character.
@@ -27,8 +29,19 @@ _SIGNALS = (
 
 
 class StoredTools(AbstractCapability[Any]):
-    def __init__(self, run: AsyncRunContext, step: Callable[[], int]) -> None:
+    def __init__(
+        self, run: AsyncRunContext, step: Callable[[], int], retry: StepRetry | None, errors: ErrorsForWorker
+    ) -> None:
         self._run, self._step = run, step
+        self._retry = retry
+        self._errors = errors
+
+    async def on_tool_execute_error(
+        self, ctx: RunContext[Any], *, call: ToolCallPart, tool_def: ToolDefinition, args: Any, error: Exception
+    ) -> Any:
+        """The last capability gets an error first."""
+        self._errors.note(call, error)
+        raise error
 
     async def wrap_tool_execute(
         self,
@@ -43,7 +56,7 @@ class StoredTools(AbstractCapability[Any]):
         outcome: dict[str, Any] = {}
 
         async def call_tool() -> Any:
-            with Section(RunTask(name, is_tool=True)):
+            with Section(RunTask(name, is_tool=True)), self._errors.raised(call):
                 return await handler(args)
 
         async def execute(_: str) -> Any:
@@ -54,7 +67,8 @@ class StoredTools(AbstractCapability[Any]):
                 return _stored_error(signal)
             return await self._stored(outcome["result"])
 
-        stored = await self._run.once(name, execute)
+        with self._errors.raised(call):
+            stored = await self._run.once(name, execute, retry=self._retry)
         if "signal" in outcome:
             raise outcome["signal"]
         if "result" in outcome:

@@ -11,13 +11,16 @@ from agentstate.adapters import Section
 from anyio.to_thread import current_default_thread_limiter
 from pydantic_ai.capabilities import AbstractCapability, CapabilityOrdering
 
+from ._errors import ErrorsForWorker
+
 
 class CallSections(AbstractCapability[Any]):
     """Gives each tool call and model call its own section, together with the hooks of other capabilities."""
 
-    def __init__(self, on_result: Callable[[ai.ToolReturnPart, Any], None]) -> None:
+    def __init__(self, on_result: Callable[[ai.ToolReturnPart, Any], None], errors: ErrorsForWorker) -> None:
         """``on_result`` also gets the tool's further content for the model."""
         self._on_result = on_result
+        self._errors = errors
 
     def get_ordering(self) -> CapabilityOrdering:
         return CapabilityOrdering(position="outermost")
@@ -30,7 +33,8 @@ class CallSections(AbstractCapability[Any]):
         self, ctx: ai.RunContext[Any], *, call: ai.ToolCallPart, tool_def: ai.ToolDefinition, args: Any, handler: Any
     ) -> Any:
         with Section():
-            result = await handler(args)
+            with self._errors.raised(call):
+                result = await handler(args)
             # A suspension can precede the framework's event for this result.
             returned = result if isinstance(result, ai.ToolReturn) else ai.ToolReturn(result)
             part = ai.ToolReturnPart(call.tool_name, returned.return_value, call.tool_call_id)

@@ -47,6 +47,7 @@ export class Lease implements Fence, AsyncDisposable {
   private readonly releaseController = new AbortController();
   private readonly renewals: Promise<void>;
   private expiresAtMs = 0;
+  private readonly onRenewal: (() => void)[] = [];
 
   /** @internal */
   constructor(
@@ -55,6 +56,8 @@ export class Lease implements Fence, AsyncDisposable {
     private readonly ttlSeconds: number,
     /** The time at which the acquiring request was sent, by `leaseTimeMs()`. */
     requestedMs: number,
+    /** After a long wait, `requestedMs` is an estimate. The lease has certainly not begun before this time. */
+    private earliestMs = requestedMs,
   ) {
     requests.held.add(this);
     this.renewals = this.renewUntilStopped(requestedMs);
@@ -88,6 +91,12 @@ export class Lease implements Fence, AsyncDisposable {
   /** After a pause of the process, this is true before the renewals notice the loss. @internal */
   get isOverdue(): boolean {
     return leaseTimeMs() >= this.expiresAtMs;
+  }
+
+  /** Unless the lease is certainly held, returns a promise that resolves at its next renewal or its end. @internal */
+  confirmation(): Promise<unknown> | undefined {
+    if (leaseTimeMs() < this.earliestMs + this.ttlSeconds * 1_000) return undefined;
+    return Promise.race([this.renewals, new Promise<void>((resolve) => this.onRenewal.push(resolve))]);
   }
 
   /** Throws the reason of a loss, even if the renewals have not noticed it yet. @internal */
@@ -151,6 +160,8 @@ export class Lease implements Fence, AsyncDisposable {
         lastDurationMs = leaseTimeMs() - sentMs;
         this.expiresAtMs = sentMs + ttlMs;
         renewAtMs = sentMs + ttlMs / RENEWALS_PER_TTL;
+        this.earliestMs = sentMs;
+        for (const resolve of this.onRenewal.splice(0)) resolve();
       } catch (error) {
         if (error instanceof ApiError && !isTransient(error)) return this.lose(error);
         renewAtMs = leaseTimeMs() + RETRY_MS;

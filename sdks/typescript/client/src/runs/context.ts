@@ -2,12 +2,32 @@
 import type { Lease } from '../lease/lease.js';
 import type { OutputEvent, RunAnswer } from './run.js';
 
+/**
+ * Calls the function of `once` again after an error, with the same key, before the handler sees that error. If the handler
+ * doesn't catch the last error, the run fails.
+ */
+export interface StepRetry {
+  /** The number of calls, including the first one: 1 to 1,000. Default 5. */
+  readonly attempts?: number | undefined;
+  /** The delay before the second call. It doubles with each further one. Default 1. */
+  readonly delaySeconds?: number | undefined;
+  /** The limit of that doubling. Default: 60, or `delaySeconds` if that is higher. */
+  readonly maxDelaySeconds?: number | undefined;
+  /** Returns whether an error is worth another call, or the seconds to wait for it. Default: all errors are. */
+  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- As in `Promise.catch`, so that a caller can name its type.
+  readonly when?: ((error: any) => boolean | number | null | undefined) | undefined;
+}
+
 /** Options of `once`. */
 export interface OnceOptions {
   /** With `false`, an attempt throws `OnceInterruptedError` instead of calling the function again. Default true. */
   readonly repeat?: boolean;
   /** The classes of the errors that the handler examines. A replay rebuilds an error of such a class with its prototype. */
   readonly errors?: readonly (abstract new (...values: never[]) => object)[];
+  /** Replaces the option `retry` of `serve`. It doesn't apply with `repeat: false`. */
+  readonly retry?: StepRetry | undefined;
+  /** For frameworks: the result is a checkpoint. No retry policy applies, and a retry from a step keeps it. */
+  readonly checkpoint?: boolean;
 }
 
 /** Options of `emit`. */
@@ -137,6 +157,8 @@ export interface RunContext<Input = unknown> {
   ) => Promise<Awaited<Branch extends () => infer Result ? Result : Branch>>;
   /** Calls a function that a shutdown or a suspension lets finish, as it does one of `once`. Its result is not stored. */
   readonly hold: <Result>(work: () => Result | Promise<Result>) => Promise<Result>;
+  /** See {@link WorkerRunContext.spawn}. A worker always sets it. */
+  readonly spawn?: (branch: () => unknown) => void;
   /** For frameworks: sets their hook. Call it at the start of the handler. */
   readonly adapt: (adapter: RunAdapter) => void;
   /** For frameworks that have stored a step: earlier failures no longer count towards `maxAttempts`. */
@@ -148,12 +170,21 @@ export interface RunContext<Input = unknown> {
   readonly resume: (kept: readonly OutputEvent[], stepOf?: () => string | undefined) => Promise<void>;
 }
 
+/** The context that `serve` passes to a handler. */
+export interface WorkerRunContext<Input = unknown> extends RunContext<Input> {
+  /** Starts a parallel branch. Its error fails the attempt, and the end of the handler ends it. */
+  readonly spawn: (branch: () => unknown) => void;
+}
+
 /** Processes one attempt of a run. Its JSON result becomes the run's `output`. If it throws, the run is retried. */
-export type RunHandler<Input = unknown, Output = unknown> = (run: RunContext<Input>) => Promise<Output>;
+export type RunHandler<Input = unknown, Output = unknown, Context = RunContext<Input>> = (
+  run: Context,
+) => Promise<Output>;
 
 /** The handler of each agent, up to 64. In a `Map`, the key `null` stands for the runs without an agent. */
-export type RunHandlers<Input = unknown, Output = unknown> =
-  Readonly<Record<string, RunHandler<Input, Output>>> | ReadonlyMap<string | null, RunHandler<Input, Output>>;
+export type RunHandlers<Input = unknown, Output = unknown, Context = RunContext<Input>> =
+  | Readonly<Record<string, RunHandler<Input, Output, Context>>>
+  | ReadonlyMap<string | null, RunHandler<Input, Output, Context>>;
 
 interface Storage<Value> {
   run<Result>(value: Value, work: () => Result): Result;

@@ -1,4 +1,5 @@
 import { ConfigurationError, MAX_SECONDS } from '../errors.js';
+import { Sha256 } from '../streams/digest.js';
 
 /** The state of a run. The last three are final. */
 export type RunStatus = 'queued' | 'running' | 'waiting' | 'done' | 'stopped' | 'failed';
@@ -147,6 +148,13 @@ export function checkedSeconds(option: string, seconds: number | undefined, leas
 /** A time that has passed means now, so that `due - now` works after an outage and in a replay. */
 export function checkedDelay(option: string, seconds: number | undefined): number | undefined {
   return checkedSeconds(option, typeof seconds === 'number' ? Math.max(0, seconds) : seconds);
+}
+
+/** Returns the first 32 hex digits of the SHA-256 of a text. */
+export function digestOf(text: string): string {
+  const digest = new Sha256();
+  digest.update(new TextEncoder().encode(text));
+  return digest.digest().slice(0, 32);
 }
 
 /** Returns the `output` events of a run that no `restart` has voided. */

@@ -3,8 +3,8 @@ import { randomId } from '../ids.js';
 import type { ClientParts, Namespace } from '../namespace.js';
 import { Pages } from '../pages.js';
 import type { CallOptions } from '../request-options.js';
-import type { ChildOptions, RunHandler, RunHandlers } from './context.js';
-import { type PendingRun, type RunJson, runOf, RunRoutes } from './routes.js';
+import type { ChildOptions, RunHandler, RunHandlers, WorkerRunContext } from './context.js';
+import { type PendingRun, type RunJson, runOf, RunRoutes } from './protocol/routes.js';
 import {
   checkedDelay,
   checkedName,
@@ -15,8 +15,8 @@ import {
   type RunStatus,
   STATUSES,
 } from './run.js';
-import type { ServeOptions } from './turn.js';
-import { Worker } from './worker.js';
+import type { ServeOptions } from './worker/turn.js';
+import { Worker } from './worker/worker.js';
 
 /** Options of `client.runs`. */
 export interface RunsOptions {
@@ -63,6 +63,12 @@ export interface WaitOptions {
   readonly timeoutSeconds?: number;
   /** Aborts the wait, which throws the signal's reason. */
   readonly signal?: AbortSignal;
+}
+
+/** Options of `retry`. */
+export interface RetryRunOptions {
+  /** Discards the outcome of the call with this name, and all later ones. Repeated effects keep their keys. */
+  readonly fromStep?: string | undefined;
 }
 
 /** Options of `events`. */
@@ -239,10 +245,11 @@ export class Runs<Input = unknown, Output = unknown> {
 
   /**
    * Returns the run that continues a failed one after its stored results, and sends it if there is none yet. Throws
-   * `ConflictError` if the run has another status, or if continuing could repeat an effect.
+   * `ConflictError` if the run has another status, or if continuing could repeat an effect or would get a stored error again.
    */
-  async retry(id: string): Promise<Run<Input, Output>> {
-    return this.runOf(await this.single.retry(id));
+  async retry(id: string, { fromStep }: RetryRunOptions = {}): Promise<Run<Input, Output>> {
+    const step = fromStep === undefined ? undefined : checkedName('name of a step', fromStep);
+    return this.runOf(await this.single.retry(id, step));
   }
 
   /**
@@ -258,7 +265,9 @@ export class Runs<Input = unknown, Output = unknown> {
    * agent, such as `{ chat, research }`, it serves them all with one `concurrency`. With a pattern, namespaces take turns.
    */
   async serve(
-    handler: RunHandler<Input, Output> | RunHandlers<Input, Output>,
+    handler:
+      | RunHandler<Input, Output, WorkerRunContext<Input>>
+      | RunHandlers<Input, Output, WorkerRunContext<Input>>,
     options: ServeOptions = {},
   ): Promise<void> {
     await new Worker(this.routes, handler, options).serve();

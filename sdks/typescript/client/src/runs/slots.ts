@@ -3,6 +3,7 @@
 /** A claimed run. */
 interface User {
   readonly namespace: string;
+  readonly suspect?: true;
 }
 
 /**
@@ -17,6 +18,11 @@ export class Slots {
   private grantsBeforeClaim: number | undefined;
   /** The function that evicts each staying handler, the oldest one first. */
   private readonly staying = new Map<User, () => void>();
+  /** With one slot: its last holder, and the handlers after which another one has had it. */
+  private lastHolder: User | undefined;
+  private readonly displaced = new WeakSet<User>();
+  /** The run that may have killed its last workers. A second one could be killed by it. */
+  private suspect: User | undefined;
 
   constructor(
     private readonly concurrency: number,
@@ -26,6 +32,19 @@ export class Slots {
 
   get free(): number {
     return this.concurrency - this.holders.size;
+  }
+
+  get takesSuspect(): boolean {
+    return this.suspect === undefined;
+  }
+
+  /** The run has made progress, or has left the worker. */
+  acquit(user: User): void {
+    if (this.suspect === user) this.suspect = undefined;
+  }
+
+  isDisplaced(user: User): boolean {
+    return this.displaced.has(user);
   }
 
   /** Keeps one of the next free slots for a pool's claim. */
@@ -50,7 +69,8 @@ export class Slots {
 
   /** Like `take`, for a run that has just been claimed. It can have the slot of its claim. */
   admit(user: User): Promise<void> {
-    if (this.free > 0) this.holders.add(user);
+    if (user.suspect) this.suspect = user;
+    if (this.free > 0) this.hold(user);
     return this.take(user);
   }
 
@@ -83,13 +103,20 @@ export class Slots {
     if (this.free > 0) this.onRoom();
   }
 
+  private hold(user: User): void {
+    this.holders.add(user);
+    if (this.concurrency > 1) return;
+    if (this.lastHolder && this.lastHolder !== user) this.displaced.add(this.lastHolder);
+    this.lastHolder = user;
+  }
+
   private grant(): void {
     for (const [user, resolve] of this.requests) {
       const reserved = this.grantsBeforeClaim === 0 ? 1 : 0;
       if (this.free <= reserved) return;
       if (this.grantsBeforeClaim) this.grantsBeforeClaim--;
       this.requests.delete(user);
-      this.holders.add(user);
+      this.hold(user);
       resolve();
     }
   }

@@ -28,6 +28,8 @@ export interface StoredError {
 type OnMissing = (what: string) => Error;
 
 const TEXT_CHARACTERS = 16_384;
+/** The server keeps 16,384 characters of an error, and an explanation can follow the trace. */
+const TRACE_CHARACTERS = 15_000;
 const CAUSES = 8;
 const FIELDS = 32;
 /** These members of an HTTP client's errors can contain credentials. */
@@ -72,12 +74,17 @@ export function causesOf(error: unknown): readonly unknown[] {
   return [...found];
 }
 
+/** A long message loses its middle, because the stack follows it. */
 export function traceOf(error: unknown): string {
-  const texts = causesOf(error).map((one) => {
+  const causes = causesOf(error);
+  const room = Math.floor(TRACE_CHARACTERS / causes.length);
+  const texts = causes.map((one) => {
     const [message, { stack }] = [textOf(one), Object(one) as { readonly stack?: unknown }];
-    return typeof stack !== 'string' ? message : stack.includes(message) ? stack : `${message}\n${stack}`;
+    const text =
+      typeof stack !== 'string' ? message : stack.includes(message) ? stack : `${message}\n${stack}`;
+    return text.length <= room ? text : `${text.slice(0, room / 2)} … ${text.slice(-room / 2)}`;
   });
-  return texts.map((text) => text.slice(0, TEXT_CHARACTERS / texts.length)).join('\nCaused by: ');
+  return texts.join('\nCaused by: ');
 }
 
 export function storedError(error: unknown, depth = 0): StoredError {

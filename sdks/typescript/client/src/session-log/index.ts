@@ -1,8 +1,10 @@
 // Stores conversations for the adapters of agent frameworks, and lists and searches them. Applications need only
 // `listSessions`, `searchSessions` and `labelSession`. See sdks/session-log/FORMAT.md for the stored objects.
 export { type CallKeys, CallOrder } from '../call-order.js';
-export { NamespaceScope, type NamespaceScopeOptions } from '../runs/namespace-scope.js';
-export { WorkUnit } from '../runs/work-unit.js';
+export { checkedPolicy } from '../runs/attempt/calls/tries.js';
+export { NamespaceScope, type NamespaceScopeOptions } from '../runs/frameworks/namespace-scope.js';
+export { isErrorForWorker } from '../runs/frameworks/tool-errors.js';
+export { WorkUnit } from '../runs/frameworks/work-unit.js';
 export { backfillLogs, type BackfillLogsOptions } from './backfill.js';
 export {
   activeAt,

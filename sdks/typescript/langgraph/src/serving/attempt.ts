@@ -16,6 +16,7 @@ import { Tasks } from './tasks.js';
 import { checkSaver, separateCaches, withStore } from './tenants.js';
 import { type Interrupt, isEdit, Thread, UnreadableState } from './thread.js';
 import { Timeouts } from './timeouts.js';
+import { ToolErrors } from './tool-errors.js';
 
 type Config = RunnableConfig & { readonly context: unknown };
 
@@ -127,7 +128,7 @@ export class Attempt {
     const config = {
       ...mergeConfigs(given, {
         configurable,
-        callbacks: [this.tasks, this.output],
+        callbacks: [this.tasks, this.output, new ToolErrors()],
         signal: streaming.signal,
       }),
       ...(modes.includes('custom') && { writer: this.output.writer }),

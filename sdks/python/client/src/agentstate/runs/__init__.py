@@ -6,7 +6,7 @@ import builtins
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
 from contextlib import suppress
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Literal, get_args
 
 from typing_extensions import Unpack
@@ -17,9 +17,9 @@ from .._concurrency.write_order import turn_of
 from .._transport import AsyncTransport, Transport
 from ..errors import MAX_SECONDS, ConfigurationError
 from ..options import ChildOptions, ServeOptions
-from ._routes import Routes, needs_namespace
+from ._protocol.routes import Routes, needs_namespace
 from ._run import Run, RunEvent, RunStatus, checked_name, child_fields, seconds_from_now
-from ._worker import Worker
+from ._worker.worker import Worker
 from .context import AsyncRunContext, RunContext
 
 _IfBusy = Literal["queue", "reject", "interrupt"]
@@ -48,7 +48,7 @@ class _Runs:
         id: str | None,
         if_busy: _IfBusy,
         retry_of: str | None,
-        delay: float | None,
+        delay: float | timedelta | None,
         options: ChildOptions,
     ) -> Run:
         if if_busy not in get_args(_IfBusy):
@@ -80,7 +80,7 @@ class AsyncRuns(_Runs):
         id: str | None = None,
         if_busy: _IfBusy = "queue",
         retry_of: str | None = None,
-        delay_seconds: float | None = None,
+        delay_seconds: float | timedelta | None = None,
         **options: Unpack[ChildOptions],
     ) -> Run:
         """Stores a run, and returns it. An ``id`` that was sent before returns that run.
@@ -135,12 +135,14 @@ class AsyncRuns(_Runs):
         """Stops an unfinished run. A running one keeps that status until its worker has ended the handler."""
         return await self._routes.stop(id)
 
-    async def retry(self, id: str) -> Run:
+    async def retry(self, id: str, *, from_step: str | None = None) -> Run:
         """Returns the run that continues a failed one after its stored steps, and sends it if there is none yet.
 
-        Raises ``ConflictError`` if the run has another status, or if continuing it could repeat an effect.
+        ``from_step`` discards the outcome of the call with this name, and all later ones. Repeated effects keep their
+        keys. Raises ``ConflictError`` if the run has another status, or if continuing it could repeat an effect or
+        would get a stored error again.
         """
-        return await self._routes.retry(id)
+        return await self._routes.retry(id, from_step)
 
     async def terminate(self, thread: str) -> None:
         """Stops all runs of a thread at once. Call it before you delete or erase the thread.
@@ -180,7 +182,7 @@ class Runs(_Runs):
         id: str | None = None,
         if_busy: _IfBusy = "queue",
         retry_of: str | None = None,
-        delay_seconds: float | None = None,
+        delay_seconds: float | timedelta | None = None,
         **options: Unpack[ChildOptions],
     ) -> Run:
         """Like ``AsyncRuns.send``."""
@@ -227,9 +229,9 @@ class Runs(_Runs):
         """Like ``AsyncRuns.stop``."""
         return complete(self._routes.stop(id))
 
-    def retry(self, id: str) -> Run:
+    def retry(self, id: str, *, from_step: str | None = None) -> Run:
         """Like ``AsyncRuns.retry``."""
-        return complete(self._routes.retry(id))
+        return complete(self._routes.retry(id, from_step))
 
     def terminate(self, thread: str) -> None:
         """Like ``AsyncRuns.terminate``."""

@@ -11,8 +11,8 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from .._concurrency.per_loop import has_running_loop
 from .._concurrency.alarms import Alarms
+from .._concurrency.per_loop import has_running_loop
 from .._concurrency.runtimes import complete, result_of
 
 # The event loop keeps only weak references to its tasks.

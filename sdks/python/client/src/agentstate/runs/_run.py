@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Iterable
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from typing import Any, Literal, NamedTuple, get_args
 
 from .._input.unicode import check_characters
@@ -136,7 +137,17 @@ def checked_name(kind: str, name: object) -> str:
     )
 
 
-def checked_seconds(option: str, seconds: float | None, least: float = 0) -> float | None:
+def digest_of(text: str) -> str:
+    """Returns the first 32 hex digits of the SHA-256 of a text."""
+    return hashlib.sha256(text.encode(errors="replace")).hexdigest()[:32]
+
+
+def in_seconds(duration: float | timedelta | None) -> float | None:
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
+
+
+def checked_seconds(option: str, duration: float | timedelta | None, least: float = 0) -> float | None:
+    seconds = in_seconds(duration)
     if seconds is None or (
         type(seconds) is not bool and isinstance(seconds, (int, float)) and least <= seconds <= MAX_SECONDS
     ):
@@ -144,8 +155,9 @@ def checked_seconds(option: str, seconds: float | None, least: float = 0) -> flo
     raise ConfigurationError(f"{option} is {seconds!r}; use {least} seconds to 100 years")
 
 
-def seconds_from_now(option: str, seconds: float | None) -> float | None:
+def seconds_from_now(option: str, duration: float | timedelta | None) -> float | None:
     """A time in the past means now, so that ``due - now`` stays valid after an outage."""
+    seconds = in_seconds(duration)
     return 0 if isinstance(seconds, (int, float)) and seconds < 0 else checked_seconds(option, seconds)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from weakref import WeakSet
 
 _Callback = Callable[[], object]
 
@@ -27,10 +28,23 @@ class Slots:
         """The requests that are granted between two claims of a pool."""
         self._grants_before_claim: int | None = None
         """Those that remain, while a claim needs a slot."""
+        self._last_holder: object | None = None
+        self._displaced = WeakSet[object]()
+        """With one slot: the handlers after which another one has had it."""
+        self.suspect: object | None = None
+        """The run that may have killed its last workers. A second one could be killed by it."""
 
     @property
     def free(self) -> int:
         return self._concurrency - len(self._holders)
+
+    def acquit(self, user: object) -> None:
+        """The run has made progress, or has left the worker."""
+        if self.suspect is user:
+            self.suspect = None
+
+    def is_displaced(self, user: object) -> bool:
+        return user in self._displaced
 
     def reserve_for_claim(self) -> None:
         """Keeps one of the next free slots for a pool's claim."""
@@ -53,7 +67,7 @@ class Slots:
     def admit(self, user: object, on_granted: _Callback) -> None:
         """Like ``take``, for a run that has just been claimed. It can have the slot of its claim."""
         if self.free > 0:
-            self._holders.add(user)
+            self._hold(user)
         self.take(user, on_granted)
 
     def take(self, user: object, on_granted: _Callback) -> None:
@@ -80,9 +94,17 @@ class Slots:
         if self.free > 0:
             self._on_room()
 
+    def _hold(self, user: object) -> None:
+        self._holders.add(user)
+        if self._concurrency > 1:
+            return
+        if self._last_holder not in (None, user):
+            self._displaced.add(self._last_holder)
+        self._last_holder = user
+
     def _grant(self) -> None:
         while self._requests and self.free > (1 if self._grants_before_claim == 0 else 0):
             if self._grants_before_claim:
                 self._grants_before_claim -= 1
-            self._holders.add(user := next(iter(self._requests)))
+            self._hold(user := next(iter(self._requests)))
             self._requests.pop(user)()

@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
+from datetime import timedelta
 from typing import Any, cast
 
 from typing_extensions import Unpack
@@ -14,14 +15,16 @@ from .._concurrency.per_loop import has_running_loop
 from .._concurrency.runtimes import complete
 from ..errors import ConfigurationError, RunInterrupted
 from ..lease import AsyncLease, Lease
-from ..options import ChildOptions
-from ._attempt import Attempt
+from ..options import ChildOptions, StepRetry
+from ._attempt.attempt import Attempt
+from ._attempt.calls.race import Competitor, race
+from ._attempt.calls.spawn import spawn
+from ._attempt.calls.step import Step
 from ._fallbacks.coroutine_methods import coroutine_function, is_submitted
 from ._jobs import Flag
-from ._race import Competitor, race
 from ._run import RunAnswer, RunEvent, RunTask, checked_name, child_fields, seconds_from_now, valid_output
-from ._step import Step
 
+_Duration = float | timedelta
 _Result = Coroutine[Any, Any, Any]
 _Work = Callable[[bool], Coroutine[Any, Any, Any]]
 """Takes ``is_async``."""
@@ -101,6 +104,13 @@ class _Context:
         """Use it in ``with``: a shutdown or a suspension lets the block finish, as it does a function of ``once``."""
         return self._attempt.hold()
 
+    def spawn(self, function: Callable[[], Any] | Coroutine[Any, Any, Any]) -> None:
+        """Starts a parallel branch, without ``await``. Its error fails the attempt, and the end of the handler ends it.
+
+        In an event loop, the branch is a task. Elsewhere, a plain function runs in its own thread.
+        """
+        spawn(self._attempt.parts, function, self._attempt.fail_branch)
+
     def progressed(self) -> None:
         """For frameworks that have stored a step: earlier failures no longer count towards ``max_attempts``."""
         with self._attempt.lock:
@@ -132,16 +142,16 @@ class _Context:
     def _once(self, step: Step) -> _Work:
         return lambda is_async: self._attempt.effects.once(is_async, step)
 
-    def _ask_many(self, questions: Mapping[str, Any], timeout_seconds: float | None, suspend: bool) -> _Work:
+    def _ask_many(self, questions: Mapping[str, Any], timeout_seconds: _Duration | None, suspend: bool) -> _Work:
         limit = {"timeout_seconds": seconds_from_now("timeout_seconds", timeout_seconds)}
         asked = [{"id": checked_name("id of a question", id), "data": data, **limit} for id, data in questions.items()]
         captured = self._attempt.captured(asked)
         return lambda is_async: self._attempt.waits.ask(is_async, captured, suspend)
 
-    def _ask(self, id: str, data: Any, timeout_seconds: float | None, suspend: bool) -> _Work:
+    def _ask(self, id: str, data: Any, timeout_seconds: _Duration | None, suspend: bool) -> _Work:
         return _only(self._ask_many({checked_name("id of a question", id): data}, timeout_seconds, suspend), id)
 
-    def _sleep(self, name: str, seconds: float) -> _Work:
+    def _sleep(self, name: str, seconds: _Duration) -> _Work:
         checked_name("name of a sleep", name)
         if (checked := seconds_from_now("seconds", seconds)) is None:
             raise ConfigurationError("seconds is None; use a number")
@@ -152,6 +162,9 @@ class _Context:
         starts = [{**fields, "name": checked_name("name of a child", name), "input": inputs[name]} for name in inputs]
         captured = self._attempt.captured(starts)
         return lambda is_async: self._attempt.waits.call(is_async, captured)
+
+    def _race(self, branches: Sequence[Competitor]) -> _Work:
+        return lambda is_async: race(is_async, self._attempt.parts, branches, self._attempt.unread.report)
 
     def _call(self, name: str, input: Any, options: ChildOptions) -> _Work:
         return _only(self._call_many({name: input}, options), name)
@@ -259,6 +272,8 @@ class AsyncRunContext(_Context):
         repeat: bool = True,
         errors: Sequence[type[Exception]] = (),
         thread: bool | None = None,
+        retry: StepRetry | None = None,
+        checkpoint: bool = False,
     ) -> _Result:
         """Calls a function or coroutine with an idempotency key, and stores its JSON result for calls with that name.
 
@@ -268,12 +283,16 @@ class AsyncRunContext(_Context):
         ``errors`` lists the classes from which a replay rebuilds a handled error, such as one that the handler defines.
         A plain function runs in its own thread with ``thread=True``, and in the event loop with ``thread=False``. By
         default, it gets a thread unless its code uses asyncio or SQLite.
+
+        ``retry`` replaces that option of ``serve``. It doesn't apply with ``repeat=False``. ``checkpoint`` is for
+        frameworks: no retry policy applies to such a call, and a retry from a step keeps its result.
         """
-        return cast(_Result, self._start(self._once(Step(name, function, repeat, errors, thread)), f"once({name!r})"))
+        step = Step(name, function, repeat, errors, thread, retry, checkpoint)
+        return cast(_Result, self._start(self._once(step), f"once({name!r})"))
 
     @coroutine_function
     def ask(
-        self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None, suspend: bool = False
+        self, question_id: str, data: Any = None, *, timeout_seconds: _Duration | None = None, suspend: bool = False
     ) -> _Result:
         """Returns the answer to a question with this id and data, or raises ``QuestionTimeoutError``.
 
@@ -287,13 +306,13 @@ class AsyncRunContext(_Context):
 
     @coroutine_function
     def ask_many(
-        self, questions: Mapping[str, Any], *, timeout_seconds: float | None = None, suspend: bool = False
+        self, questions: Mapping[str, Any], *, timeout_seconds: _Duration | None = None, suspend: bool = False
     ) -> _Result:
         """Like ``ask``, for questions that open together. Takes their data by id, and returns their answers by id."""
         return cast(_Result, self._start(self._ask_many(questions, timeout_seconds, suspend), "ask_many()"))
 
     @coroutine_function
-    def sleep(self, name: str, seconds: float) -> Coroutine[Any, Any, None]:
+    def sleep(self, name: str, seconds: _Duration) -> Coroutine[Any, Any, None]:
         """Waits like ``ask``. The time counts from the first call with this name, until a call has returned."""
         return cast(_Result, self._start(self._sleep(name, seconds), f"sleep({name!r})"))
 
@@ -317,7 +336,7 @@ class AsyncRunContext(_Context):
         A branch that has lost gets ``RunInterrupted`` from its wait or its next call. Its effects and children run on.
         A task that has lost is cancelled instead.
         """
-        return cast(_Result, self._start(lambda is_async: race(is_async, self._attempt.parts, branches), "race()"))
+        return cast(_Result, self._start(self._race(branches), "race()"))
 
     @coroutine_function
     def resume(
@@ -349,23 +368,25 @@ class RunContext(_Context):
         repeat: bool = True,
         errors: Sequence[type[Exception]] = (),
         thread: bool | None = None,
+        retry: StepRetry | None = None,
+        checkpoint: bool = False,
     ) -> Any:
         """Like ``AsyncRunContext.once``. The function always runs in the thread of its caller."""
-        return complete(self._once(Step(name, function, repeat, errors, thread))(False))
+        return complete(self._once(Step(name, function, repeat, errors, thread, retry, checkpoint))(False))
 
     def ask(
-        self, question_id: str, data: Any = None, *, timeout_seconds: float | None = None, suspend: bool = False
+        self, question_id: str, data: Any = None, *, timeout_seconds: _Duration | None = None, suspend: bool = False
     ) -> Any:
         """Like ``AsyncRunContext.ask``."""
         return complete(self._ask(question_id, data, timeout_seconds, suspend)(False))
 
     def ask_many(
-        self, questions: Mapping[str, Any], *, timeout_seconds: float | None = None, suspend: bool = False
+        self, questions: Mapping[str, Any], *, timeout_seconds: _Duration | None = None, suspend: bool = False
     ) -> dict[str, Any]:
         """Like ``AsyncRunContext.ask_many``."""
         return dict(complete(self._ask_many(questions, timeout_seconds, suspend)(False)))
 
-    def sleep(self, name: str, seconds: float) -> None:
+    def sleep(self, name: str, seconds: _Duration) -> None:
         """Like ``AsyncRunContext.sleep``."""
         complete(self._sleep(name, seconds)(False))
 
@@ -379,7 +400,7 @@ class RunContext(_Context):
 
     def race(self, *branches: Callable[[], Any]) -> Any:
         """Like ``AsyncRunContext.race``, for functions. Each runs in its own thread."""
-        return complete(race(False, self._attempt.parts, branches))
+        return complete(self._race(branches)(False))
 
     def resume(self, kept: Sequence[RunEvent], step_of: Callable[[], str | None] | None = None) -> None:
         """Like ``AsyncRunContext.resume``."""

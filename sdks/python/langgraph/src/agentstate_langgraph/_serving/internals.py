@@ -16,9 +16,10 @@ from copy import copy
 from typing import Any
 
 from agentstate import RunInterrupted
-from agentstate.adapters import PerProcess, Section, wrap_in_sections
+from agentstate.adapters import PerProcess, Section, error_for_worker, wrap_in_sections
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import BaseCheckpointSaver, CheckpointTuple
+from langgraph.errors import GraphBubbleUp
 from langgraph.types import PregelExecutableTask
 
 from .._opening import Done
@@ -29,6 +30,7 @@ _Original = Callable[..., Any]
 _LOG = logging.getLogger("agentstate")
 _REPEATS = "a node can run again if a parallel one waits"
 _TIMES_OUT = "timeouts also count waits"
+_REACHES_MODEL = "RetryLater and RunFailed of a tool can reach the model"
 _WRITERS = PerProcess(lambda: ThreadPoolExecutor(sys.maxsize, "agentstate-langgraph"))
 # The section of each task and its context, by the identity of the task.
 _UNCOMMITTED: dict[int, tuple[Section, Context]] = {}
@@ -55,6 +57,14 @@ class _NoWrite(Done):
         pass
 
 
+class _ErrorForWorker(GraphBubbleUp):
+    """Carries the error of a tool to the end of its node. ``ToolNode`` and middleware handle every other class."""
+
+    def __init__(self, error: Exception) -> None:
+        super().__init__(error)
+        self.error = error
+
+
 def start_idle_subgraph(config: RunnableConfig, latest: CheckpointTuple, *, is_own: bool) -> None:
     """A resumed graph also resumes its subgraphs, even one with ``checkpointer=True`` that this step has not started.
 
@@ -74,6 +84,8 @@ def _until_commit(task: PregelExecutableTask) -> Iterator[None]:
     section.callback(_UNCOMMITTED.pop, id(task), None)
     try:
         yield
+    except _ErrorForWorker as carrier:
+        raise carrier.error from carrier.error.__cause__
     except BaseException as error:
         # No commit may follow a cancellation or an interruption.
         if isinstance(error, RunInterrupted) or not isinstance(error, Exception):
@@ -91,6 +103,33 @@ def _run_task(original: _Original, task: PregelExecutableTask, *args: Any, **nam
 async def _arun_task(original: _Original, task: PregelExecutableTask, *args: Any, **named: Any) -> Any:
     with _until_commit(task):
         return await original(task, *args, **named)
+
+
+@contextmanager
+def _carrying_errors(tool_call_id: str | None) -> Iterator[None]:
+    """A call without an id has no model, and its caller may catch the error."""
+    try:
+        yield
+    except Exception as error:
+        if tool_call_id is not None and error_for_worker(error):
+            raise _ErrorForWorker(error) from None
+        raise
+
+
+def _run_tool(original: _Original, *args: Any, tool_call_id: str | None = None, **named: Any) -> Any:
+    with _carrying_errors(tool_call_id):
+        return original(*args, tool_call_id=tool_call_id, **named)
+
+
+async def _arun_tool(original: _Original, *args: Any, tool_call_id: str | None = None, **named: Any) -> Any:
+    with _carrying_errors(tool_call_id):
+        return await original(*args, tool_call_id=tool_call_id, **named)
+
+
+def _format_tool_error(original: _Original, error: Exception, /, **named: Any) -> Any:
+    if error_for_worker(error):
+        raise error
+    return original(error, **named)
 
 
 def _commit(runner: Any, task: PregelExecutableTask, *args: Any, **named: Any) -> Any:
@@ -167,6 +206,9 @@ if _LOOP and _COMMIT:
     _RUNNER.commit = _commit
     wrap_in_sections("langgraph.pregel._runner.run_with_retry", _run_task, _REPEATS)
     wrap_in_sections("langgraph.pregel._runner.arun_with_retry", _arun_task, _REPEATS)
+    wrap_in_sections("langchain_core.tools.BaseTool.run", _run_tool, _REACHES_MODEL)
+    wrap_in_sections("langchain_core.tools.BaseTool.arun", _arun_tool, _REACHES_MODEL)
+    wrap_in_sections("langchain_core.tools.base._handle_tool_error", _format_tool_error, _REACHES_MODEL)
     wrap_in_sections("langgraph.pregel._executor.BackgroundExecutor.submit", _submit, _REPEATS)
     wrap_in_sections("langgraph.pregel._executor.AsyncBackgroundExecutor.submit", _submit, _REPEATS)
 wrap_in_sections("langgraph.pregel._retry._run_timeout_watchdog", _run_timeout, _TIMES_OUT)

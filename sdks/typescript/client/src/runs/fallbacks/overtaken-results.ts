@@ -1,6 +1,6 @@
 // Workers of 0.3 neither write nor read notes. Instead, a result names the last place that another branch has reached
 // while its function ran, and a replay holds the result back until that place is reached again.
-import type { ReplayHints } from '../routes.js';
+import type { ReplayHints } from '../protocol/routes.js';
 import { MAX_TIMER_MS } from '../run.js';
 
 /** As in 0.3, the result is returned anyway this much later than it was. */

@@ -1,6 +1,7 @@
 // The open calls of an attempt: which of them may start, and which gets its outcome next.
 import { type Call, Lane, type Moment, type Setback } from './lane.js';
 import type { Act, CallEvent, CallKind, Note, OutcomeEvent } from './messages.js';
+import { StoredSteps } from './stored-steps.js';
 import { Work } from './work.js';
 
 type Outcome = Omit<OutcomeEvent, 'type'>;
@@ -24,6 +25,7 @@ const RIVALS: Readonly<Record<CallKind, readonly CallKind[]>> = {
 export class Calls {
   readonly open = new Map<number, Call>();
   readonly work = new Work();
+  readonly steps = new StoredSteps();
   private readonly lanes = new Map<string, Lane>();
   private readonly outcomes = new Map<string, Outcome>();
   private readonly openByPlace = new Map<string, Set<Call>>();
@@ -56,7 +58,7 @@ export class Calls {
   }
 
   lane(name: string): Lane {
-    const lane = this.lanes.get(name) ?? new Lane(name, this.act);
+    const lane = this.lanes.get(name) ?? new Lane(name, this.act, this.steps);
     this.lanes.set(name, lane);
     return lane;
   }
@@ -65,6 +67,7 @@ export class Calls {
   add(event: CallEvent, now: Moment, mayStart: boolean): boolean {
     const lane = this.lane(event.lane);
     const hasOutcome = this.outcomeOf(event) !== undefined;
+    this.steps.reach(event.place);
     const call = lane.begin(event, now, hasOutcome);
     this.open.set(call.id, call);
     this.openByPlace.set(call.place, (this.openByPlace.get(call.place) ?? new Set<Call>()).add(call));

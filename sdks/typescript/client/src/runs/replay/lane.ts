@@ -1,6 +1,7 @@
 // The calls that a replay runs or skips together. A lane notes their order, and holds a replay to the recorded one.
 import type { Act, CallEvent, Note, OutcomeEvent } from './messages.js';
 import { Recording } from './recording.js';
+import type { StoredSteps } from './stored-steps.js';
 
 /** The time of an event. A tick lasts until the handler has settled, and has at most one outcome. */
 export interface Moment {
@@ -53,6 +54,7 @@ export class Lane {
   constructor(
     private readonly name: string,
     private readonly act: Act,
+    private readonly steps: StoredSteps,
   ) {}
 
   get owedCount(): number {
@@ -100,7 +102,8 @@ export class Lane {
 
   /**
    * The replay is stuck. A semaphore may have admitted its calls in another order, and admit the missing ones only after
-   * an outcome. So outcomes may pass those calls, but nothing new starts until the handler has made them all.
+   * an outcome. So outcomes may pass those calls, but nothing new starts until the handler has made them all. A missing
+   * call that was made together with the blocked one can't be late, so the handler has left it out, as a cache does.
    */
   probe(): void {
     const isStuckOnActivity = [...this.quiet].some(({ isStored }) => isStored);
@@ -110,8 +113,10 @@ export class Lane {
 
   deliver(call: Call, now: Moment, error: OutcomeEvent['error']): void {
     if (this.isProbing) {
-      for (const note of this.recording.before(call.key, this.open, call.rule === 'resumed'))
-        this.owed.set(note.call, note);
+      for (const note of this.recording.before(call.key, this.open, call.rule === 'resumed')) {
+        if (this.recording.wereCalledTogether(call.key, note.call)) this.steps.excuse(note.call);
+        else this.owed.set(note.call, note);
+      }
       this.isProbing = this.owed.size > 0;
     }
     this.end(call, 'outcome', now, error !== undefined);
@@ -144,10 +149,12 @@ export class Lane {
 
   /** Returns a recorded call for which the start of a new call, or the end of the lane, must wait. */
   requiredBefore(call?: Call): Note | undefined {
-    const isRecorded = call !== undefined && this.recording.of(call.key) !== undefined;
-    if (isRecorded || this.rule === 'resumed') return undefined;
+    const recorded = call && this.recording.of(call.key);
+    // A revoked call has neither note, and the handler may have taken another path since.
+    if (recorded?.since !== undefined || recorded?.end) return undefined;
     const [owed] = this.owed.values();
-    return owed ?? this.recording.firstRequired();
+    const noted = recorded || this.rule === 'resumed' ? undefined : (owed ?? this.recording.firstRequired());
+    return noted ?? (call && this.steps.requiredBefore(call));
   }
 
   /** The lane has failed. The calls whose setbacks it may not have handled are made again. */

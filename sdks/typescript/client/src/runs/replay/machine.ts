@@ -93,6 +93,12 @@ export class ReplayMachine {
         // The server has woken the run, even if no call waits for this outcome.
         if (this.status === 'resting') this.unpublished.add('outcome');
         return;
+      case 'step':
+        return this.calls.steps.add(event);
+      case 'skip':
+        return this.calls.steps.reach(event.place);
+      case 'displaced':
+        return this.onDisplaced();
       case 'cancel':
         return this.onCancel(event);
       case 'repeat':
@@ -177,6 +183,18 @@ export class ReplayMachine {
     this.calls.cancel(call, this.now);
     const setback = lane.setbacks.get(id);
     if (isTimeout && !isLoser && setback) this.timeouts.addCancellation(setback);
+  }
+
+  /**
+   * Programs of 0.3 with one slot keep the state of their run in a module, because each wait caused a replay. That replay
+   * loses nothing if the wait is the only open call. After a handover, the run would overtake the queued ones.
+   */
+  private onDisplaced(): void {
+    const { calls } = this;
+    const ready = calls.nextReady();
+    const isOnlyCall = calls.open.size === 1 && !calls.work.isUnderWay && this.unstartedHolds.size === 0;
+    if (ready && isWait(ready) && !ready.isStored && isOnlyCall && !this.closing)
+      this.abandon({ as: 'suspension', eachAnswer: true });
   }
 
   private onTimer(): void {

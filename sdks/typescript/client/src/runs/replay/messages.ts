@@ -38,6 +38,10 @@ export interface CallEvent {
   readonly suspends?: boolean | undefined;
   /** A stored error records that the call was cancelled after this time. */
   readonly cancelledMs?: number;
+  /** No earlier attempt has stored this effect or sent this child, so it waits for the required steps. */
+  readonly isNew?: boolean;
+  /** The task of a framework that makes the call. */
+  readonly task?: string | undefined;
 }
 
 /** The outcome at a place is durable. */
@@ -48,6 +52,17 @@ export interface OutcomeEvent {
   readonly order?: number | undefined;
   /** A failed attempt can revoke an error that is `new` or `tentative`. A `new` one is not stored yet. */
   readonly error?: 'new' | 'tentative' | 'final' | undefined;
+}
+
+/** An earlier attempt has stored an effect, or sent a child. */
+export interface StepEvent {
+  readonly type: 'step';
+  readonly place: string;
+  /** No new effect or child may start before the handler has called this one. With a `task`, that applies only there. */
+  readonly isRequired?: boolean;
+  readonly task?: string | undefined;
+  /** The time of its call, since the start of its attempt. */
+  readonly calledMs?: number | undefined;
 }
 
 /** The handler has returned or thrown. */
@@ -63,7 +78,10 @@ export interface EndEvent {
 export type ReplayEvent =
   | CallEvent
   | OutcomeEvent
+  | StepEvent
   | EndEvent
+  /** A step is inside a function that is not called again. */
+  | { readonly type: 'skip'; readonly place: string }
   /** The handler calls `hold`. With `isStarted`, the block can't wait for its `start`. A commit of output is such a block. */
   | {
       readonly type: 'hold';
@@ -85,6 +103,8 @@ export type ReplayEvent =
   | { readonly type: 'repeat'; readonly id: number }
   /** The responses to `settle`, `wake` and `timer`. */
   | { readonly type: 'settled' | 'awake' | 'timer' }
+  /** The handler has got the only slot of its worker back, and another handler has had it since this one began. */
+  | { readonly type: 'displaced' }
   /** A handler without a framework calls `emit` or `hold` while calls are open, so its timer may have overtaken them. */
   | { readonly type: 'activity'; readonly lane: string; readonly batch: number }
   /** The handler has emitted output. */

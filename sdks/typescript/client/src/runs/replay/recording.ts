@@ -73,6 +73,11 @@ export class Recording {
     return [...this.required].filter(({ note }) => note.required?.after === key);
   }
 
+  /** Whether two calls that were open at the same time had one batch. The later one would have a note otherwise. */
+  wereCalledTogether(key: string, other: string): boolean {
+    return !this.calls.get(key)?.call && !this.calls.get(other)?.call;
+  }
+
   /** Returns a call that must be made before any new one. */
   firstRequired(): Note | undefined {
     for (const { note } of this.required) {

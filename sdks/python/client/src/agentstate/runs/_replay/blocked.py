@@ -20,8 +20,15 @@ def name_of(key: str) -> str:
     return f'{kind} "{name}"'
 
 
+def _recorded_ms(blocked: Blocked) -> int:
+    note = blocked.note
+    if blocked.state != "new":
+        return note.get("ms", 0)
+    return note["required"]["ms"] if "required" in note else 0
+
+
 def patience_ms(blocked: Sequence[Blocked]) -> int:
-    recorded = [note["required"]["ms"] if state == "new" else note.get("ms", 0) for _, note, state in blocked]
+    recorded = [_recorded_ms(entry) for entry in blocked]
     return math.ceil(max(recorded) * _STUCK_FACTOR) + _STUCK_MARGIN_MS if recorded else 0
 
 

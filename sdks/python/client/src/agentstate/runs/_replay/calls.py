@@ -9,6 +9,7 @@ from typing import Literal, NamedTuple
 
 from .lane import Call, Lane, Moment, Setback
 from .messages import Abort, Act, CallEvent, CallKind, Deliver, Keep, Note, Outcome, Start
+from .stored_steps import StoredSteps
 from .work import StartedWork
 
 # The kinds of outcomes after which a wait may be the loser of a race.
@@ -33,6 +34,7 @@ class Calls:
     def __init__(self, act: Act) -> None:
         self.open: dict[int, Call] = {}
         self.work = StartedWork()
+        self.steps = StoredSteps()
         self._act = act
         self._lanes: dict[str, Lane] = {}
         self._outcomes: dict[str, Outcome] = {}
@@ -70,13 +72,14 @@ class Calls:
 
     def lane(self, name: str) -> Lane:
         if name not in self._lanes:
-            self._lanes[name] = Lane(name, self._act)
+            self._lanes[name] = Lane(name, self._act, self.steps)
         return self._lanes[name]
 
     def add(self, event: CallEvent, now: Moment, may_start: bool) -> bool:
         """Returns whether the call can get an outcome."""
         lane = self.lane(event.lane)
         has_outcome = self._outcome_of(event) is not None
+        self.steps.reach(event.place)
         call = lane.begin(event, now, has_outcome)
         self.open[call.id] = call
         self._open_by_place.setdefault(call.place, []).append(call)

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from .messages import Act, CallEvent, Drop, ErrorState, Keep, Note, NoteType, Requirement, Rule, TakeNote
 from .recording import Recording
+from .stored_steps import StoredSteps
 
 
 class Moment(NamedTuple):
@@ -50,11 +51,12 @@ class Setback:
 
 
 class Lane:
-    def __init__(self, name: str, act: Act) -> None:
+    def __init__(self, name: str, act: Act, steps: StoredSteps) -> None:
         self.recording = Recording()
         self.setbacks: dict[int, Setback] = {}
         self._name = name
         self._act = act
+        self._steps = steps
         self._open: dict[str, Call] = {}
         self._unnoted: dict[Call, None] = {}
         """The open calls without an ``open`` note. They get it when something happens in parallel."""
@@ -124,7 +126,8 @@ class Lane:
     def probe(self) -> None:
         """The replay is stuck. A semaphore may admit the missing calls only after an outcome.
 
-        So outcomes may pass those calls, but nothing new starts until the handler has made them all.
+        So outcomes may pass those calls, but nothing new starts until the handler has made them all. A missing call
+        that was made together with the blocked one can't be late, so the handler has left it out, as a cache does.
         """
         is_stuck_on_activity = any(call.is_stored for call in self._quiet)
         self._quiet.clear()
@@ -133,7 +136,10 @@ class Lane:
     def deliver(self, call: Call, now: Moment, error: ErrorState | None) -> None:
         if self._is_probing:
             for note in self.recording.before(call.key, self._open, call.rule == "resumed"):
-                self._owed[note["call"]] = note
+                if self.recording.were_called_together(call.key, note["call"]):
+                    self._steps.excuse(note["call"])
+                else:
+                    self._owed[note["call"]] = note
             self._is_probing = bool(self._owed)
         self._end(call, "outcome", now, error is not None)
         if error is None:
@@ -143,7 +149,8 @@ class Lane:
 
     def cancel(self, call: Call, now: Moment) -> None:
         state: ErrorState = "tentative" if self.recorded_cancellation(call) else "new"
-        if not call.is_duplicate:
+        # Its task was cancelled after the delivery. While it is open, only another call can have got the value.
+        if not call.is_duplicate and call.key not in self._open:
             self._delivered.discard(call.place)
         self._end(call, "cancel", now, True)
         self._add_setback(call, now, state)
@@ -169,9 +176,12 @@ class Lane:
     def required_before(self, call: Call | None = None) -> Note | None:
         """Returns a recorded call for which the start of a new call, or the end of the lane, must wait."""
         is_recorded = call is not None and self.recording.has(call.key)
-        if is_recorded or self._rule == "resumed":
+        # A revoked call has neither note, and the handler may have taken another path since.
+        if call and ((recorded := self.recording.of(call.key)).since is not None or recorded.end):
             return None
-        return next(iter(self._owed.values()), None) or self.recording.first_required()
+        owed = next(iter(self._owed.values()), None)
+        noted = None if is_recorded or self._rule == "resumed" else owed or self.recording.first_required()
+        return noted or (self._steps.required_before(call) if call else None)
 
     def revoke_unhandled(self, causes: Sequence[int]) -> None:
         """The lane has failed. The calls whose setbacks it may not have handled are made again."""

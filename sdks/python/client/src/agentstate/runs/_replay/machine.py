@@ -29,7 +29,9 @@ from .messages import (
     Note,
     Outcome,
     Repeat,
+    Skip,
     Start,
+    Step,
     Timer,
 )
 from .timeouts import Tick, Timeouts
@@ -123,6 +125,12 @@ class ReplayMachine:
                 # The server has woken the run, even if no call waits for this outcome.
                 if self._status == "resting":
                     self._unpublished.add("outcome")
+            case Step():
+                self._calls.steps.add(event)
+            case Skip():
+                self._calls.steps.reach(event.place)
+            case "displaced":
+                self._on_displaced()
             case Cancel():
                 self._on_cancel(event.id, event.is_loser)
             case Repeat():
@@ -205,6 +213,18 @@ class ReplayMachine:
         self._calls.cancel(call, self._now)
         if is_timeout and not is_loser and id in lane.setbacks:
             self._timeouts.add_cancellation(lane.setbacks[id])
+
+    def _on_displaced(self) -> None:
+        """Programs of 0.3 with one slot keep the state of their run in a module, because each wait caused a replay.
+
+        That replay loses nothing if the wait is the only open call. After a handover, the run would overtake the
+        queued ones.
+        """
+        calls = self._calls
+        ready = calls.next_ready()
+        is_only_call = len(calls.open) == 1 and not calls.work.is_under_way and not self._unstarted_holds
+        if ready and ready.is_wait and not ready.is_stored and is_only_call and not self._closing:
+            self._abandon(Close("suspension", each_answer=True))
 
     def _on_timer(self) -> None:
         # While the handler waits for a slot, a block may already work.

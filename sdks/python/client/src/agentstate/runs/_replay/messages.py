@@ -59,6 +59,10 @@ class CallEvent:
     """A new answer to this question is left to a replay."""
     cancelled_ms: int | None = None
     """A stored error records that the call was cancelled after this time."""
+    is_new: bool = False
+    """No earlier attempt has stored this effect or sent this child, so it waits for the required steps."""
+    task: str | None = None
+    """The task of a framework that makes the call."""
 
 
 class Outcome(NamedTuple):
@@ -69,6 +73,23 @@ class Outcome(NamedTuple):
     """Its rank among the outcomes of the run. Default: the last one."""
     error: ErrorState | None = None
     """A failed attempt can revoke an error that is ``new`` or ``tentative``. A ``new`` one is not stored yet."""
+
+
+class Step(NamedTuple):
+    """An earlier attempt has stored an effect, or sent a child."""
+
+    place: str
+    is_required: bool = False
+    """No new effect or child may start before the handler has called it. With a ``task``, that applies only there."""
+    task: str | None = None
+    called_ms: int | None = None
+    """The time of its call, since the start of its attempt."""
+
+
+class Skip(NamedTuple):
+    """A step is inside a function that is not called again."""
+
+    place: str
 
 
 class End(NamedTuple):
@@ -124,14 +145,15 @@ class Leave(NamedTuple):
     delay_ms: float | None = None
 
 
-PlainEvent = Literal["settled", "awake", "timer", "output", "fail", "deadline"]
+PlainEvent = Literal["settled", "awake", "timer", "displaced", "output", "fail", "deadline"]
 """
 - ``settled``, ``awake``, ``timer``: the responses to ``settle``, ``wake`` and ``Timer``.
+- ``displaced``: the handler has got the only slot of its worker back, and another one has had it since this one began.
 - ``output``: the handler has emitted output.
 - ``fail``: the run must fail, even if the handler catches the error.
 - ``deadline``: the time for the running functions of an ending attempt is over.
 """
-Event = CallEvent | Outcome | End | Hold | Activity | Finish | Cancel | Repeat | Leave | PlainEvent
+Event = CallEvent | Outcome | Step | Skip | End | Hold | Activity | Finish | Cancel | Repeat | Leave | PlainEvent
 
 
 class Close(NamedTuple):

@@ -88,6 +88,10 @@ class Recording:
         """Returns the calls that have followed an error or a cancellation, and that this attempt has not made yet."""
         return [entry for entry in self._required if entry.note["required"].get("after") == key]
 
+    def were_called_together(self, key: str, other: str) -> bool:
+        """Whether two calls that were open at the same time had one batch. Otherwise, the later one has a note."""
+        return not self.of(key).call and not self.of(other).call
+
     def first_required(self) -> Note | None:
         """Returns a call that must be made before any new one."""
         for entry in self._required:

@@ -1,0 +1,1 @@
+"""The effects and waits of a handler."""

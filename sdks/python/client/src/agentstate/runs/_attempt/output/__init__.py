@@ -1,0 +1,1 @@
+"""The events that a handler emits, and those that a replay must not repeat."""

@@ -1,0 +1,1 @@
+"""The requests of callers and workers to the server."""

@@ -1,0 +1,1 @@
+"""A worker: its claims, its watches, and its turn on each thread."""

@@ -1,0 +1,1 @@
+../../openai-agents/test/shop.ts
