@@ -6,7 +6,7 @@ const SIMULATOR = path.join(__dirname, '../../dist/libs/testkit/src/simulator/ru
 /** Most bugs are found within ten seeds. The search for the others starts near their last known seed. */
 const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = {
   commitOlderTerm: 43,
-  readIndexSkipTermCheck: 27,
+  readIndexSkipTermCheck: 76,
   skipLastRows: 24,
   tendFrozen: 38,
   stepAlone: 15,
