@@ -84,6 +84,15 @@
   attempts:
     - - call 1 once slow; call 2 once fallback batch=1 => start 1; start 2
 
+- name: a call keeps its place before an outcome if a replay has noted it again
+  attempts:
+    - - call 1 once pay => start 1
+      - finish 1 error pay error="new"; call 2 once slow => keep 1 true; deliver 1; keep 1 false; start 2
+      - call 3 once fallback => start 3
+      - finish 2 once slow => deliver 2
+    - - outcome error pay error="final"; outcome once slow; call 1 once pay; settled; call 2 once slow; call 3 once fallback batch=1 => deliver 1; start 3; deliver 2
+    - - outcome error pay error="final"; outcome once slow; call 1 once pay; settled; call 2 once slow => deliver 1; rest; timer 3000
+
 - name: output or a block after a timer delays the overtaken outcome
   attempts:
     - - call 1 once slow => start 1

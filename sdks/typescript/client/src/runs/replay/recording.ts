@@ -4,6 +4,8 @@ import type { Note } from './messages.js';
 export interface Entry {
   readonly note: Note;
   readonly position: number;
+  /** An earlier entry of the same call. A replay notes a call again if it has become required. */
+  readonly earlier: Entry | undefined;
   isRepeated: boolean;
 }
 
@@ -27,7 +29,8 @@ export class Recording {
   add(note: Note): void {
     if (note.type === 'revoke') return this.revoke(note.call);
     const recorded = this.calls.get(note.call) ?? {};
-    const entry = { note, position: this.entries.length, isRepeated: false };
+    const earlier = note.type === 'call' ? recorded.call : undefined;
+    const entry = { note, position: this.entries.length, earlier, isRepeated: false };
     this.calls.set(note.call, recorded);
     if (note.type === 'open') {
       recorded.since ??= entry.position;
@@ -37,9 +40,11 @@ export class Recording {
       recorded.activity = note;
       return;
     }
-    const field = note.type === 'call' ? 'call' : 'end';
-    this.repeat(recorded[field]);
-    recorded[field] = entry;
+    if (note.type === 'call') recorded.call = entry;
+    else {
+      this.repeat(recorded.end);
+      recorded.end = entry;
+    }
     this.entries.push(entry);
     if (note.required) this.required.add(entry);
   }
@@ -50,6 +55,7 @@ export class Recording {
 
   repeat(entry: Entry | undefined): void {
     if (!entry) return;
+    this.repeat(entry.earlier);
     entry.isRepeated = true;
     this.required.delete(entry);
     while (this.entries[this.repeatedCount]?.isRepeated) this.repeatedCount += 1;

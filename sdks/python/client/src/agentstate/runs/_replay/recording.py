@@ -12,6 +12,8 @@ from .messages import Note
 class Entry:
     note: Note
     position: int
+    earlier: Entry | None = None
+    """An earlier entry of the same call. A replay notes a call again if it has become required."""
     is_repeated: bool = False
 
 
@@ -48,7 +50,7 @@ class Recording:
             recorded.activity = note
             return
         if note["type"] == "call":
-            self.repeat(recorded.call)
+            entry.earlier = recorded.call
             recorded.call = entry
         else:
             self.repeat(recorded.end)
@@ -66,6 +68,7 @@ class Recording:
     def repeat(self, entry: Entry | None) -> None:
         if not entry:
             return
+        self.repeat(entry.earlier)
         entry.is_repeated = True
         self._required.pop(entry, None)
         while self._repeated_count < len(self._entries) and self._entries[self._repeated_count].is_repeated:
