@@ -70,9 +70,7 @@ export class Attempt {
   ) {
     const stayMs = Math.min(worker.suspendAfterMs, claimed.suspect ? SUSPECT_STAY_MS : Infinity);
     const suspendAfterMs = claimed.listener === undefined ? 0 : stayMs;
-    const driver = new Driver(claimed, { suspendAfterMs, drainMs: worker.drainMs }, (action) =>
-      this.perform(action),
-    );
+    const driver = new Driver(claimed, { ...worker, suspendAfterMs }, (action) => this.perform(action));
     const reports = new Reports(worker.outbox, claimed, (reason) => driver.interrupt(reason));
     const overtaken = new OvertakenResults();
     const journal = new Journal(

@@ -32,6 +32,8 @@ export type OuterAction = Extract<
 
 export interface DriverSettings {
   readonly suspendAfterMs: number;
+  /** A program that has not chosen how long its handlers stay may be one of 0.3; see the event `displaced`. */
+  readonly replaysDisplaced: boolean;
   readonly drainMs: number;
 }
 
@@ -170,6 +172,10 @@ export class Driver {
     } finally {
       this.send({ type: 'finish', id });
     }
+  }
+
+  noteDisplacement(): void {
+    if (this.settings.replaysDisplaced) this.send({ type: 'displaced' });
   }
 
   noteActivity(): void {

@@ -48,7 +48,7 @@ export class Stay {
     this.isResting = false;
     while (!isClosed()) {
       await this.slots.take(claimed);
-      if (this.slots.isDisplaced(claimed)) driver.send({ type: 'displaced' });
+      if (this.slots.isDisplaced(claimed)) driver.noteDisplacement();
       if (isClosed()) return;
       await this.report(false);
       if (!reports.isHeldBack) return driver.send({ type: 'awake' });

@@ -22,13 +22,12 @@ const DRAIN_SECONDS = 20;
 const SUSPEND_AFTER_SECONDS = 60;
 const MAX_STAYING = 250;
 
-function suspendAfterSecondsOf({ suspendAfterSeconds }: ServeOptions): number {
+function suspendAfterSecondsOf({ suspendAfterSeconds }: ServeOptions): number | undefined {
   const variable = 'AGENTSTATE_SUSPEND_AFTER_SECONDS';
   const text = environment(variable)?.trim();
   return (
     checkedSeconds('suspendAfterSeconds', suspendAfterSeconds) ??
-    checkedSeconds(variable, text ? Number(text) : undefined) ??
-    SUSPEND_AFTER_SECONDS
+    checkedSeconds(variable, text ? Number(text) : undefined)
   );
 }
 
@@ -102,11 +101,13 @@ export class Worker {
     this.changes = limits
       ? new PoolNews(routes, shared, limits)
       : new NamespaceWatches(routes.ns, shared, () => this.onRoom());
+    const suspendAfterSeconds = suspendAfterSecondsOf(options);
     this.parts = {
       slots: new Slots(options.concurrency ?? 1, options.maxStaying ?? MAX_STAYING, () => this.onRoom()),
       pattern: routes.isPool ? routes.ns.name : undefined,
       drainMs: (checkedSeconds('drainSeconds', options.drainSeconds) ?? DRAIN_SECONDS) * 1_000,
-      suspendAfterMs: suspendAfterSecondsOf(options) * 1_000,
+      suspendAfterMs: (suspendAfterSeconds ?? SUSPEND_AFTER_SECONDS) * 1_000,
+      replaysDisplaced: suspendAfterSeconds === undefined,
       version: versionOf(options),
       retry: checkedPolicy(options.retry),
       claimsEnded: () => (this.ending.signal.aborted ? this.claiming?.catch(() => undefined) : undefined),

@@ -34,6 +34,8 @@ _LOST_RACE = "this branch has lost a race, which has closed its waits; to wait a
 
 class DriverSettings(NamedTuple):
     suspend_after_seconds: float
+    replays_displaced: bool
+    """A program that has not chosen how long its handlers stay may be one of 0.3; see the event ``displaced``."""
     drain_seconds: float
     is_loop_ending: Callable[[], bool]
     """Whether all tasks were cancelled at once, as at the end of ``asyncio.run``. That is no choice of a handler."""
@@ -234,6 +236,10 @@ class Driver:
                 return
             if scope.branch and scope.branch.has_lost:
                 raise self.interruption(_LOST_RACE)
+
+    def note_displacement(self) -> None:
+        if self._settings.replays_displaced:
+            self.send("displaced")
 
     def fail(self, error: Exception) -> Exception:
         self.fatal = self.fatal or error

@@ -66,7 +66,7 @@ class Stay:
 
         def on_granted() -> None:
             if self._slots.is_displaced(self._driver):
-                self._driver.send("displaced")
+                self._driver.note_displacement()
             self._report(on_stored)
 
         self.is_resting = False

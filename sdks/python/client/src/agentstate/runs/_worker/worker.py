@@ -66,7 +66,7 @@ def _handlers_by_agent(given: _Handler | Mapping[Any, _Handler], options: ServeO
     return handlers
 
 
-def _suspend_after_seconds(options: ServeOptions) -> float:
+def _suspend_after_seconds(options: ServeOptions) -> float | None:
     variable = "AGENTSTATE_SUSPEND_AFTER_SECONDS"
     seconds = checked_seconds("suspend_after_seconds", options.get("suspend_after_seconds"))
     if seconds is None and (text := os.environ.get(variable, "").strip()):
@@ -74,7 +74,7 @@ def _suspend_after_seconds(options: ServeOptions) -> float:
             seconds = checked_seconds(variable, float(text))
         except ValueError:
             raise ConfigurationError(f"{variable} is {text!r}; use 0 seconds to 100 years") from None
-    return _SUSPEND_AFTER_SECONDS if seconds is None else seconds
+    return seconds
 
 
 def _version_of(options: ServeOptions) -> str | None:
@@ -102,7 +102,13 @@ class Worker:
         self._version = _version_of(options)
         self._retry = checked_policy(options.get("retry"))
         drain_seconds = checked_seconds("drain_seconds", options.get("drain_seconds", _DRAIN_SECONDS)) or 0
-        self._settings = DriverSettings(_suspend_after_seconds(options), drain_seconds, self._is_loop_ending)
+        stay_seconds = _suspend_after_seconds(options)
+        self._settings = DriverSettings(
+            suspend_after_seconds=_SUSPEND_AFTER_SECONDS if stay_seconds is None else stay_seconds,
+            replays_displaced=stay_seconds is None,
+            drain_seconds=drain_seconds,
+            is_loop_ending=self._is_loop_ending,
+        )
         self._routes = routes
         self._is_async = routes.is_async
         self._handlers = _handlers_by_agent(handler, options)
