@@ -29,6 +29,7 @@ const OPTIONS = ['attempts', 'delaySeconds', 'maxDelaySeconds', 'when'];
 /** Another call would get these errors again, or must not start. */
 const NEVER_RETRIED = [RunFailed, ChildRunError, QuestionTimeoutError, OnceInterruptedError, RunInterrupted];
 
+/** Throws a `ConfigurationError` unless the policy is valid. */
 export function checkedPolicy(policy: StepRetry | undefined): StepRetry | undefined {
   const given: unknown = policy;
   if (policy === undefined) return undefined;
