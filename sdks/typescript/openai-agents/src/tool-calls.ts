@@ -13,6 +13,8 @@ interface Scope {
   readonly owner: ToolCalls;
   readonly unit: WorkUnit;
   readonly call?: Call;
+  /** Numbers the tool calls of the agents inside a tool. */
+  readonly branch?: number;
 }
 
 interface Call {
@@ -32,6 +34,7 @@ export interface Results {
 }
 
 const SCOPE = new AsyncLocalStorage<Scope>();
+let lastBranch = 0;
 const ALLOW = { behavior: { type: 'allow' } } as const;
 
 export class ToolCalls {
@@ -45,12 +48,16 @@ export class ToolCalls {
     private readonly results: Results,
   ) {
     run.adapt({
-      taskOf: () => this.scope?.call && { id: this.scope.call.task, isTool: true },
+      taskOf: () => this.scope?.call && { id: this.scope.call.task, isTool: true, branch: this.scope.branch },
       onWait: () => (this.scope?.unit ?? root).wait(),
     });
     followInnerAgents(() => {
-      const call = SCOPE.getStore()?.call;
-      return call && ((error) => void (call.innerError ??= error));
+      const scope = SCOPE.getStore();
+      if (!scope?.call) return undefined;
+      const { call } = scope;
+      const onError = (error: unknown): void => void (call.innerError ??= error);
+      return (invoke) =>
+        SCOPE.run({ ...scope, branch: ++lastBranch }, () => invokeForWorker(invoke, onError));
     });
   }
 

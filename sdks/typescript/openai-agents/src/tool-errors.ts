@@ -8,6 +8,7 @@ import { type AnyAgent, isAgent } from './private-names.js';
 
 type Invoke = () => Promise<unknown>;
 type OnError = (error: unknown) => void;
+type InvokeInner = (invoke: Invoke) => Promise<unknown>;
 
 /** The copies of inner tools that have started. */
 const started = new WeakSet<object>();
@@ -59,27 +60,27 @@ export async function invokeWithRetry(
 
 /**
  * The SDK has no hook for the agents that run inside a tool, so this wraps a method of all agents. `listener` returns the
- * function for the errors of the calling tool, or `undefined` outside a served tool.
+ * function that invokes their tools, or `undefined` outside a served tool.
  */
-export function followInnerAgents(listener: () => OnError | undefined): void {
+export function followInnerAgents(listener: () => InvokeInner | undefined): void {
   if (isFollowing) return;
   isFollowing = true;
   const prototype = sdk.Agent.prototype as AnyAgent;
   const original = Reflect.get(prototype, 'getAllTools');
   prototype.getAllTools = function (this: AnyAgent, ...values) {
-    const onError = listener();
+    const invokeInner = listener();
     const tools = original.apply(this, values);
-    if (!onError) return tools;
+    if (!invokeInner) return tools;
     if (!followed.has(this)) this.on('agent_tool_start', (_, tool) => void started.add(tool));
     followed.add(this);
-    return tools.then((all) => all.map((tool) => innerCopyOf(tool, onError)));
+    return tools.then((all) => all.map((tool) => innerCopyOf(tool, invokeInner)));
   };
 }
 
-function innerCopyOf(tool: sdk.Tool, onError: OnError): sdk.Tool {
+function innerCopyOf(tool: sdk.Tool, invokeInner: InvokeInner): sdk.Tool {
   // The SDK finds the agent of a tool by the tool's identity, and the parser for `needsApproval` by that of `invoke`.
   if (tool.type !== 'function' || isAgent(tool)) return tool;
-  const invoke: typeof tool.invoke = (...values) => invokeForWorker(() => tool.invoke(...values), onError);
+  const invoke: typeof tool.invoke = (...values) => invokeInner(() => tool.invoke(...values));
   const copy: typeof tool = copyWith(tool, {
     get invoke() {
       return started.has(copy) ? invoke : tool.invoke;

@@ -124,7 +124,10 @@ export function testToolErrors(adapter: Adapter): void {
 
   test('a parallel tool does not make RetryLater permanent', async () => {
     const shop = new Shop(new RetryLater(0.01));
-    shop.expectPaid(await shop.serve(adapter, { pay: shop.pay, look: shop.look }), 2);
+    let onPaymentEnd = (): void => undefined;
+    const paymentEnd = new Promise<void>((resolve) => (onPaymentEnd = resolve));
+    const tools = { pay: () => shop.pay().finally(onPaymentEnd), look: () => paymentEnd.then(shop.look) };
+    shop.expectPaid(await shop.serve(adapter, tools), 2);
   });
 
   test('a replayed RunFailed fails the run', async () => {

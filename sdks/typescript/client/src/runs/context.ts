@@ -53,6 +53,8 @@ export interface RunTask {
   readonly id: string;
   /** A replay of a tool must repeat all its recorded calls before it starts a new one. */
   readonly isTool?: boolean | undefined;
+  /** Identifies a parallel branch of the task within this attempt. A call in one branch doesn't handle the error of another. */
+  readonly branch?: number | undefined;
 }
 
 /** The hook of a framework. Its functions run in the asynchronous context of the calling code. */

@@ -136,7 +136,7 @@ export class Driver {
 
   /** Returns the place of a call's outcome. If it has none yet, `start` runs in the caller's asynchronous context. */
   async call(
-    call: Omit<CallEvent, 'type' | 'parent' | 'batch'>,
+    call: Omit<CallEvent, 'type' | 'parent' | 'batch' | 'branch'>,
     start: () => Promise<void>,
   ): Promise<string> {
     let working: Promise<void> | undefined;
@@ -146,7 +146,8 @@ export class Driver {
       return await new Promise<string>((deliver, reject) => {
         const started = new Promise<void>((go) => this.pending.set(call.id, { start: go, deliver, reject }));
         started.then(() => (working = start())).catch(reject);
-        this.send({ type: 'call', parent: this.scopes.parent, batch: this.currentBatch(), ...call });
+        const branch = this.adapter.taskOf?.()?.branch;
+        this.send({ type: 'call', parent: this.scopes.parent, batch: this.currentBatch(), branch, ...call });
       });
     } catch (error) {
       // A function is unwound before its caller, whose resources it may use.

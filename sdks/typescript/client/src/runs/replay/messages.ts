@@ -32,8 +32,8 @@ export interface CallEvent {
   readonly rule?: 'tool' | 'resumed' | undefined;
   /** The running function of `once` or `hold` that makes the call. */
   readonly parent?: number | undefined;
-  /** The task or the thread of the caller, if the language identifies it. */
-  readonly branch?: number;
+  /** The branch of the caller, if the language or a framework identifies it. */
+  readonly branch?: number | undefined;
   /** A new answer to this question is left to a replay. */
   readonly suspends?: boolean | undefined;
   /** A stored error records that the call was cancelled after this time. */
