@@ -16,7 +16,7 @@ const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = {
   mergeWithoutRoom: 7,
   eraseWithoutRoom: 9,
   activeBeforeErased: 2,
-  wakeBeyondLimit: 4,
+  wakeBeyondLimit: 10,
 };
 
 /**

@@ -151,7 +151,9 @@ const PRODUCT_BUGS = {
     ['replication/src/features/namespaces/namespace-views.js', 'purges.length > 0', 'false'],
   ],
   /** Idle handlers continue although their namespace has reached `max_running`. */
-  wakeBeyondLimit: [['state-machine/src/runs/running-limit.js', 'this.free-- > 0', 'true']],
+  wakeBeyondLimit: [
+    ['state-machine/src/runs/running-limit.js', 'this.free-- + (this.abandoned ?? 0) > 0', 'true'],
+  ],
   /** The run of a dead worker fills `max_running`, and no worker gets it. */
   starveAtLimit: [
     ['replication/src/features/claims/tenant-runs.js', 'this.isServed && this.room <= 0', 'false'],

@@ -32,6 +32,12 @@ export class RunClient extends PatientCaller {
     return page.kind === 'page' ? page.objects.map((json) => parsed<RunObject>(json)) : [];
   }
 
+  /** Whether a worker has had the lease of a run since that version was written. */
+  async isLeased(ns: string, run: RunObject): Promise<boolean> {
+    const found = await this.read({ kind: 'lease', ns, key: RUN_IDS.queue + (run.tags['thread'] ?? '') });
+    return found.kind === 'lease' && found.lease.token <= run.commit_seq;
+  }
+
   async events(ns: string, key: string): Promise<readonly RunEvent[]> {
     const page = await this.read({
       kind: 'stream',

@@ -29,6 +29,7 @@ export interface RunObject {
   readonly type: string;
   readonly tags: Readonly<Record<string, string>>;
   readonly body: unknown;
+  readonly commit_seq: number;
 }
 
 export interface RunEvent {

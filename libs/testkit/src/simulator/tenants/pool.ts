@@ -3,7 +3,15 @@ import { NO_SETTINGS } from '#replication';
 import { SimulationFailure } from '../failure';
 import { RunAttempt } from '../run-attempt';
 import { parsed } from '../run-client';
-import { checkFinished, checkQueues, isUnfinished, type RunBody, runsIn, type Step } from '../run-rules';
+import {
+  checkFinished,
+  checkQueues,
+  isUnfinished,
+  type RunBody,
+  type RunObject,
+  runsIn,
+  type Step,
+} from '../run-rules';
 import { TenantCaller, type TenantContext } from './tenant-caller';
 import { TENANT_MARK, TENANT_PREFIX } from './tenants';
 
@@ -122,12 +130,19 @@ export class Pool {
   private async openRuns(caller: TenantCaller, ns: string): Promise<readonly RunBody[]> {
     const objects = await caller.objects(ns);
     checkQueues(ns, objects);
-    const running = runsIn(objects).filter(({ status }) => status === 'running');
-    if (running.length > MAX_RUNNING)
-      throw new SimulationFailure(
-        `${ns} has exceeded max_running with ${running.map(({ id }) => id).join(', ')}`,
-      );
+    const running = objects.filter(
+      ({ type, tags }) => type === RUN_TYPES.run && tags['status'] === 'running',
+    );
+    if (running.length > MAX_RUNNING) await this.checkLimit(caller, ns, running);
     return runsIn(objects).filter(isUnfinished);
+  }
+
+  /** The run of a dead worker is still `running`, but has no place. */
+  private async checkLimit(caller: TenantCaller, ns: string, running: readonly RunObject[]): Promise<void> {
+    const areLeased = await Promise.all(running.map((run) => caller.isLeased(ns, run)));
+    const ids = running.filter((_, at) => areLeased[at]).map(({ id }) => id);
+    if (ids.length > MAX_RUNNING)
+      throw new SimulationFailure(`${ns} has exceeded max_running with ${ids.join(', ')}`);
   }
 
   private async work(name: string): Promise<void> {
