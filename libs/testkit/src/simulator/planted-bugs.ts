@@ -156,7 +156,7 @@ const PRODUCT_BUGS = {
   ],
   /** The run of a dead worker fills `max_running`, and no worker gets it. */
   starveAtLimit: [
-    ['replication/src/features/claims/tenant-runs.js', 'this.isServed && this.room <= 0', 'false'],
+    ['replication/src/features/claims/tenant-runs.js', '!this.isServed || this.room > 0', 'true'],
   ],
   /** A merge reserves no room on the disks. */
   mergeWithoutRoom: [['replication/src/group/command-rules.js', 'copies: mergeStep,', '']],
