@@ -10,6 +10,10 @@ import { REPEATED_NAME_BYTES } from '../../run.js';
 /** A run fails if the data of a question changes this often in a row. */
 const REPEATS = 5;
 
+/** The place of a question among those with its name: 1 for `approve`, 2 for `approve.2`. */
+const numberOf = ({ id, name = id }: StoredQuestion): number =>
+  id === name ? 1 : Number(id.slice(id.lastIndexOf('.') + 1));
+
 export class Questions {
   /** The questions of earlier attempts and of this one, by their ids. */
   private readonly known = new Map<string, StoredQuestion>();
@@ -46,7 +50,9 @@ export class Questions {
   /** Returns the id of the question with this name and data, and that of the first question that it has replaced. */
   reach(asked: StoredQuestion, lane: string): { readonly id: string; readonly firstId: string } {
     const { journal, driver } = this.parts;
-    const named = [...this.known.values()].filter(({ id, name = id }) => name === asked.id);
+    const named = [...this.known.values()]
+      .filter(({ id, name = id }) => name === asked.id)
+      .sort((left, right) => numberOf(left) - numberOf(right));
     const json = canonicalJson(asked.data);
     const isUsedUp = (question: StoredQuestion, at: number): boolean =>
       question.timed_out === true &&

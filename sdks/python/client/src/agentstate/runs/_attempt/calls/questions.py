@@ -17,6 +17,13 @@ Question = Mapping[str, Any]
 _REPEATS = 5
 
 
+def _number_of(question: Question) -> int:
+    """Returns its place among the questions with its name: 1 for ``approve``, 2 for ``approve.2``."""
+    id: str = question["id"]
+    number = id.rpartition(".")[2]
+    return int(number) if (question.get("name") or id) != id and number.isdecimal() else 1
+
+
 class Questions:
     def __init__(self, parts: Parts) -> None:
         closed = parts.claimed.fields["unanswered"]
@@ -41,6 +48,7 @@ class Questions:
     def reach(self, asked: Question, lane: str) -> tuple[str, str]:
         """Returns the id of the question with this name and data, and that of the first one that it has replaced."""
         named = [known for known in self.known.values() if (known.get("name") or known["id"]) == asked["id"]]
+        named.sort(key=_number_of)
         text = canonical_json(asked["data"])
         equal = [at for at, known in enumerate(named) if canonical_json(known.get("data")) == text]
         at = next((at for at in equal if not self._has_got_timeout(named[: at + 1], lane)), len(named))
