@@ -202,7 +202,8 @@ describe('from a step', () => {
     const steps = Array.from({ length: 600 }, (_, at) => ({ name: `step ${at}`, value: at }));
     await api.report(claimed, { results: [PAID, ...steps], ...FAIL });
     const { id } = (await retryFrom('step 0')).json<{ id: string }>();
-    expect((await retryFrom('pay')).json()).toMatchObject({ id });
+    expect((await retryFrom('step 0')).json()).toMatchObject({ id });
+    expect((await retryFrom('pay')).status).toBe(409);
     const bodies = await results();
     expect(bodies.filter((body) => 'value' in body)).toMatchObject([PAID]);
     expect(bodies.filter((body) => 'discarded' in body)).toHaveLength(600);

@@ -48,11 +48,22 @@ export class RetryPlans {
   /** Returns the commands that precede a retry from a step. There are none if that retry is refused or was made before. */
   async discardsFrom(caller: Caller, id: string, step: string): Promise<readonly DiscardOutcomes[]> {
     const failed = await this.failedRoot(caller, id);
+    if (!failed) await this.refuseOtherRetry(caller, id, step);
     return failed ? this.discardsOf(caller, failed, step) : [];
   }
 
   async rethrowUnlessContinued(caller: Caller, id: string, error: unknown): Promise<void> {
     if ((await this.find(caller, id))?.run.successor === undefined) throw error;
+  }
+
+  /** The successor of another retry has not repeated the step, so it is no result of this one. */
+  private async refuseOtherRetry(caller: Caller, id: string, step: string): Promise<void> {
+    const run = (await this.find(caller, id))?.run;
+    if (run?.successor === undefined || run.discarded?.step === step) return;
+    throw new StateError(
+      'conflict',
+      `run ${quoted(id)} was already retried as ${quoted(run.successor)}, and not from ${quoted(step)}. If that run has failed, retry it instead`,
+    );
   }
 
   /** Returns the first cause of a failure, unless a successor repeats one of them. */
