@@ -129,6 +129,8 @@ function hiddenMembersOf(error: object): Members {
 }
 
 function numbersOf(value: unknown): Members {
+  // Their keys are indexes, and listing millions of those would block the event loop.
+  if (typeof value === 'string' || ArrayBuffer.isView(value)) return {};
   const found: [string, unknown][] = [];
   for (const key in value as object) {
     const member = (value as Members)[key];
