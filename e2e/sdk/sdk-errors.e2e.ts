@@ -98,6 +98,45 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
         },
       ));
 
+    it('makes no try after its effect has lost a race', async () => {
+      await serve(async ({ once, race, sleep }) => {
+        const retry = { delaySeconds: 0.3 };
+        await race([once('charge', effect('charge', 1), { retry }), sleep('deadline', 0.01)]);
+        await sleep('beyond the delay', 0.6);
+      });
+      expect(calls).toEqual(['charge']);
+    });
+
+    it('applies to an error on which an earlier effect has given up', async () => {
+      const open = new Error('the circuit is open');
+      const run = await serve(async ({ once }) => {
+        await once('a', effect('a', 9, open), { retry: { attempts: 1 } }).catch(() => undefined);
+        return once('b', effect('b', 1, open), { retry: QUICK });
+      });
+      expect(run.output).toBe('b');
+    });
+
+    it('gives up if when throws, and loses neither error', async () => {
+      const when = (): never => {
+        throw new TypeError('no response');
+      };
+      const run = await serve(({ once }) => once('a', effect('a', 1), { retry: { when } }));
+      expect([run.status, run.error]).toEqual(['failed', expect.stringContaining('a got 503')]);
+      expect(reported[0]).toBe('TypeError: no response');
+    });
+
+    it('does not ship in one try an order that an earlier try has refunded', async () => {
+      const run = await serve(({ once }) => {
+        const order = async (): Promise<unknown> => {
+          if (timesOf('refund') > 0) return once('ship', effect('ship'));
+          await once('refund', effect('refund'));
+          throw new Error('out of stock');
+        };
+        return once('order', order, { retry: QUICK });
+      });
+      expect([run.status, calls]).toEqual(['failed', ['refund']]);
+    });
+
     it.each([
       ['an error that when refuses', { retry: { when: () => false } }, new Error('402'), 1],
       ['RunFailed', { retry: QUICK }, new RunFailed('no'), 1],
@@ -308,6 +347,36 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
         if (type === 'waiting' && data.id === 'approve.2') await runs.answer(id, data.id, 'yes');
       expect(await runs.get(id)).toMatchObject({ output: 'yes' });
     });
+  });
+
+  it('replays the timeout of a question after its repetition was answered', async () => {
+    const runs = client.runs(randomUUID());
+    const handler: RunHandler = async ({ ask, sleep }) => {
+      const late = (): Promise<string> => ask('approve').then(() => 'late');
+      const path = await ask('approve', null, { timeoutSeconds: 0.05 }).then(() => 'on time', late);
+      await sleep('a replay follows', 0.01);
+      return path;
+    };
+    await whileServing(runs, handler, options, async () => {
+      const { id } = await runs.send('t', null);
+      for await (const { type, data } of runs.events(id))
+        if (type === 'waiting' && data.id === 'approve.2') await runs.answer(id, data.id, true);
+      expect(await runs.get(id)).toMatchObject({ output: 'late' });
+    });
+  });
+
+  it('refuses spawn within an effect', async () => {
+    const run = await serve(({ once, spawn }) => once('order', () => spawn(effect('remind'))));
+    expect([run.error, calls]).toEqual([expect.stringContaining('spawn is called within'), []]);
+  });
+
+  it.each(['hold', 'race'] as const)('reports the error of an effect in an unawaited %s', async (name) => {
+    const run = await serve(async ({ hold, race, once, sleep }) => {
+      const remind = (): Promise<string> => once('remind', effect('remind', 9));
+      void (name === 'hold' ? hold(remind) : race([remind]));
+      await sleep('work', 0.2);
+    });
+    expect([run.status, reported]).toEqual(['done', ['Error: remind got 503']]);
   });
 });
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 import uuid
+from contextlib import suppress
 from datetime import timedelta
 
 import pytest
@@ -13,9 +14,10 @@ from serving import DEADLINE, ENDS, finished, pool
 
 import agentstate
 from agentstate import StepRetry
-from agentstate._concurrency.runtimes import result_of
+from agentstate._concurrency.runtimes import complete, result_of
 
 QUICK = StepRetry(delay_seconds=timedelta(milliseconds=10), attempts=3)
+ASYNC_ONLY = pytest.mark.parametrize("worker", [("AsyncClient", 600)], indirect=True, ids=str)
 
 
 class Worker:
@@ -212,3 +214,84 @@ def test_the_error_of_a_task_that_nobody_awaits_is_reported(url):
 
         assert worker.finish(handle).status == "done"
     assert len(worker.reported) == 1
+
+
+def test_a_policy_applies_to_an_error_on_which_an_earlier_effect_has_given_up(worker):
+    shared = ConnectionError("the circuit is open")
+
+    async def handle(run):
+        with suppress(ConnectionError):
+            await result_of(run.once("a", worker.effect("a", 9, shared), retry=StepRetry(attempts=1)))
+        return await result_of(run.once("b", worker.effect("b", 1, shared), retry=QUICK))
+
+    assert worker.finish(handle).output == "b"
+
+
+def test_a_policy_gives_up_if_when_raises_and_loses_neither_error(worker):
+    faulty = StepRetry(when=lambda error: error.response)
+    run = worker.finish(lambda run: result_of(run.once("a", worker.effect("a", 1), retry=faulty)))
+    assert (run.status, "a got 503" in run.error, type(worker.reported[0])) == ("failed", True, AttributeError)
+
+
+def test_a_try_does_not_ship_an_order_that_an_earlier_try_has_refunded(worker):
+    async def handle(run):
+        async def order(key):
+            if worker.calls:
+                return await result_of(run.once("ship", worker.effect("ship")))
+            await result_of(run.once("refund", worker.effect("refund")))
+            raise ConnectionError("out of stock")
+
+        function = order if worker.kind == "AsyncClient" else lambda key: complete(order(key))
+        return await result_of(run.once("order", function, retry=QUICK))
+
+    assert (worker.finish(handle).status, worker.calls) == ("failed", ["refund"])
+
+
+def test_the_timeout_of_a_question_is_replayed_after_its_repetition_was_answered(worker):
+    async def handle(run):
+        path = "on time"
+        try:
+            await result_of(run.ask("approve", timeout_seconds=0.05))
+        except agentstate.QuestionTimeoutError:
+            await result_of(run.ask("approve"))
+            path = "late"
+        await result_of(run.sleep("a replay follows", 0.01))
+        return path
+
+    with worker.serving(handle):
+        run = worker.runs.send("thread", None)
+        until("the repetition", lambda: [asked.id for asked in worker.runs.get(run.id).questions] == ["approve.2"])
+        worker.runs.answer(run.id, "approve.2", True)
+        assert worker.ended(run).output == "late"
+
+
+def test_spawn_is_refused_within_an_effect(worker):
+    run = worker.finish(lambda run: result_of(run.once("order", lambda key: run.spawn(print))))
+    assert "spawn is called within" in run.error
+
+
+@ASYNC_ONLY
+def test_an_error_in_a_race_that_nothing_awaits_is_reported(worker):
+    tasks = []
+
+    async def handle(run):
+        tasks.append(asyncio.create_task(run.race(run.once("remind", worker.effect("remind", 9)))))
+        await asyncio.to_thread(until, "the end of the race", tasks[0].done)
+
+    assert (worker.finish(handle).status, [*map(str, worker.reported)]) == ("done", ["remind got 503"])
+
+
+@ASYNC_ONLY
+def test_no_try_follows_the_cancellation_of_its_caller(worker):
+    async def handle(run):
+        loop = asyncio.get_running_loop()
+
+        def cancel_soon(error):
+            loop.call_soon_threadsafe(call.cancel)
+            return 0.2
+
+        call = asyncio.create_task(run.once("charge", worker.effect("charge", 1), retry=StepRetry(when=cancel_soon)))
+        await asyncio.wait({call})
+        await asyncio.sleep(1)
+
+    assert (worker.finish(handle).status, worker.calls) == ("done", ["charge"])

@@ -164,7 +164,7 @@ class _Context:
         return lambda is_async: self._attempt.waits.call(is_async, captured)
 
     def _race(self, branches: Sequence[Competitor]) -> _Work:
-        return lambda is_async: race(is_async, self._attempt.parts, branches, self._attempt.unread.report)
+        return lambda is_async: race(is_async, self._attempt.parts, branches, self._attempt.unread)
 
     def _call(self, name: str, input: Any, options: ChildOptions) -> _Work:
         return _only(self._call_many({name: input}, options), name)

@@ -1,5 +1,5 @@
 // One call of a handler: its parts, its context, and the end that its outcome leads to.
-import { ChildRunError, ConfigurationError } from '../../errors.js';
+import { ChildRunError, ConfigurationError, RunFailed } from '../../errors.js';
 import { jsonBytes } from '../../streams/content.js';
 import { textOf } from '../../work.js';
 import { endAfter, isPossibleTimeout, isTimeoutError, type Obstacle, replayError } from './attempt-end.js';
@@ -159,10 +159,13 @@ export class Attempt {
           true,
         ),
       flush: () => this.watched(this.committed(reports.flush()), true),
-      once: (name, call, options) => {
-        const result = this.whileOpen(() => effects.once(name, call, options));
-        return races.admit(this.unread.watch(placeOf('once', name), result)) as Promise<never>;
-      },
+      once: (name, call, options) =>
+        races.admitBranch((inBranch) =>
+          this.unread.watch(
+            placeOf('once', name),
+            this.whileOpen(() => effects.once(name, call, inBranch, options)),
+          ),
+        ) as Promise<never>,
       ask: (name, data, options) =>
         this.wait(placeOf('question', name), (id) =>
           waits.ask(id, name, data ?? null, options),
@@ -176,12 +179,12 @@ export class Attempt {
       spawn: (branch) => this.spawn(branch),
       race: (branches) =>
         races.admitBranch((inBranch) =>
-          this.watched(this.whileOpen(() => inBranch(() => races.race(branches)))),
+          this.unread.watchAround(this.watched(this.whileOpen(() => inBranch(() => races.race(branches))))),
         ) as Promise<never>,
       hold: (work) => {
         driver.noteActivity();
         return races.admitBranch((inBranch) =>
-          this.watched(this.whileOpen(() => driver.hold(() => inBranch(work)))),
+          this.unread.watchAround(this.watched(this.whileOpen(() => driver.hold(() => inBranch(work))))),
         );
       },
       adapt: (adapter) => void (driver.adapter = adapter),
@@ -301,6 +304,11 @@ export class Attempt {
     if (typeof work !== 'function')
       throw new ConfigurationError('spawn needs a function; pass it without calling it');
     if (driver.isClosed) return;
+    const effect = driver.scopes.effects.at(-1);
+    if (effect) {
+      const problem = `spawn is called within the function of step ${JSON.stringify(effect.name)}, which a replay skips`;
+      throw driver.fail(new RunFailed(`${problem}; call it outside that function`));
+    }
     const branch = { waits: new Set<number>(), hasLost: false };
     driver.scopes
       .within({ branch }, work)

@@ -53,19 +53,16 @@ export class UnreadErrors {
 
   /** Returns the promise that the handler gets for a call. */
   watch<Result>(place: string, call: Promise<Result>): Promise<Result> {
-    const promise: CallPromise<Result> = new CallPromise((resolve, reject) => {
-      call.then(resolve, (error: Error) => {
-        if (!isInterruption(error)) {
-          this.undelivered.delete(error);
-          this.places.set(error, place);
-          reportIfUnhandled(error, this.report);
-          if (!promise.isRead) this.failed.set(promise, { place, error });
-        }
-        promise.silence();
-        reject(error);
-      });
+    return this.watched(call, (error) => {
+      this.undelivered.delete(error);
+      this.places.set(error, place);
+      return place;
     });
-    return promise;
+  }
+
+  /** The same for `hold` and `race`, which pass on the errors of the calls inside them. */
+  watchAround<Result>(block: Promise<Result>): Promise<Result> {
+    return this.watched(block, (error) => this.places.get(error) ?? 'a block');
   }
 
   /** Reports the error of a branch that nothing awaits. */
@@ -90,6 +87,21 @@ export class UnreadErrors {
     }
     for (const [error, place] of isFinal ? this.undelivered : [])
       if (!isInterruption(error)) this.parts.report(`${place} has failed while its attempt ended`, error);
+  }
+
+  private watched<Result>(call: Promise<Result>, placeOf: (error: unknown) => string): Promise<Result> {
+    const promise: CallPromise<Result> = new CallPromise((resolve, reject) => {
+      call.then(resolve, (error: Error) => {
+        if (!isInterruption(error)) {
+          const place = placeOf(error);
+          reportIfUnhandled(error, this.report);
+          if (!promise.isRead) this.failed.set(promise, { place, error });
+        }
+        promise.silence();
+        reject(error);
+      });
+    });
+    return promise;
   }
 
   private get reported(): Set<string> {

@@ -49,6 +49,10 @@ class UnreadErrors:
         """A call is about to raise an error. The caller holds the lock."""
         self._undelivered.pop(id(error), None)
         self._raised.append((place, error))
+        self.watch_task()
+
+    def watch_task(self) -> None:
+        """The current task is about to get the error of a call, and may end with it."""
         if has_running_loop() and (task := asyncio.current_task()):
             offer_unretrieved(self)
             task.remove_done_callback(self._on_task_end)

@@ -48,6 +48,18 @@ export class EarlierSteps {
     return { version, called_ms: driver.elapsedMs, task, within: within.length > 0 ? within : undefined };
   }
 
+  /** Another try of an effect begins. Like a replay, it must reach the steps that its earlier tries have stored. */
+  requireAgain(nested: ReadonlySet<string>): void {
+    const { journal } = this.parts;
+    if (this.version === undefined) return;
+    const children = new Map(journal.notesOf('child').map((note) => [placeOf('child', note.name), note]));
+    for (const place of nested) {
+      const result = journal.results.get(place);
+      const hints = result && isStoredEffect(result) ? result.replay : children.get(place);
+      if (hints) this.add(place, hints);
+    }
+  }
+
   /** The function of an effect is over, or is not called again. So the handler won't reach the steps inside it. */
   leave(name: string): void {
     for (const place of this.inner.get(name) ?? []) this.parts.driver.send({ type: 'skip', place });

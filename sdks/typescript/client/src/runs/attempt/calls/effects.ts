@@ -30,6 +30,8 @@ interface OnceCall extends OnceOptions {
   /** The functions of `once` around it. */
   readonly enclosing: readonly Effect[];
   readonly hints: ReplayHints;
+  /** Runs the sleep before a try as a part of the call's competitor, so that no try follows a lost race. */
+  readonly inBranch: (sleep: () => Promise<void>) => Promise<void>;
 }
 
 type Outcome = { readonly value: unknown } | { readonly error: unknown; readonly isGivenUp?: boolean };
@@ -83,7 +85,12 @@ export class Effects {
     }
   }
 
-  async once(name: string, work: OnceCall['work'], options: OnceOptions = {}): Promise<unknown> {
+  async once(
+    name: string,
+    work: OnceCall['work'],
+    inBranch: OnceCall['inBranch'],
+    options: OnceOptions = {},
+  ): Promise<unknown> {
     const { driver, journal, output } = this.parts;
     const { earlier, overtaken } = this.hooks;
     const { lane, rule, task } = driver.position;
@@ -110,6 +117,7 @@ export class Effects {
       work,
       task,
       hints,
+      inBranch,
       enclosing: effects,
       number: this.nextNumber(name, effects, task),
     };
@@ -196,7 +204,9 @@ export class Effects {
       const outcome = await this.outcomeOf(call, key, effect, tries);
       if ('value' in outcome || driver.isClosed || driver.owesCalls(effect.path)) return { outcome, effect };
       const { error } = outcome;
-      const inner = this.errors.callsBehind(error);
+      const inner = this.errors
+        .callsBehind(error)
+        .filter((failed) => nested.has(placeOf('once', failed.name)));
       // Otherwise, the policies of nested effects would multiply.
       const wasGivenUp = inner.some(({ isGivenUp }) => isGivenUp);
       const mayRepeat = repeat && inner.every((failed) => failed.mayRepeat);
@@ -213,8 +223,9 @@ export class Effects {
     try {
       return decide();
     } catch (cause) {
-      this.parts.driver.fail(
-        new RunFailed(`the function when of step ${JSON.stringify(name)} has failed`, { cause }),
+      this.parts.report(
+        `the function when of step ${JSON.stringify(name)} has failed, so its policy gives up`,
+        cause,
       );
       return false;
     }
@@ -230,10 +241,11 @@ export class Effects {
     this.called.add(name);
     this.discardEarlierCall(call);
     try {
-      if (backoff) await inEffect(() => this.hooks.sleep(backoff.name, backoff.seconds));
+      if (backoff) await inEffect(() => call.inBranch(() => this.hooks.sleep(backoff.name, backoff.seconds)));
     } catch (error) {
       return { error };
     }
+    if (backoff) this.hooks.earlier.requireAgain(effect.nested);
     const mark =
       repeat || this.store({ name, replay: call.hints.version === undefined ? undefined : call.hints });
     await Promise.all([journal.save(), this.hooks.beforeEffect(), mark, claimed.lease.confirmation()]);

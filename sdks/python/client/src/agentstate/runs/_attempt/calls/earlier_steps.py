@@ -6,7 +6,7 @@ means that the handler has taken another path.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from ..._replay.messages import Skip, Step
@@ -60,6 +60,17 @@ class EarlierSteps:
             **({"task": task.id} if task else {}),
             **({"within": within} if within else {}),
         }
+
+    def require_again(self, nested: Iterable[str]) -> None:
+        """Another try of an effect begins. Like a replay, it must reach the steps that earlier tries have stored."""
+        journal = self._parts.journal
+        if self.version is None:
+            return
+        children = {place_of("child", note["name"]): note for note in journal.notes_of("child")}
+        for place in nested:
+            result = journal.results.get(place)
+            if hints := hints_of(result) if result and _is_stored_effect(result) else children.get(place):
+                self._add(place, hints)
 
     def leave(self, name: str) -> None:
         """The function of an effect is over, or is not called again. So the handler won't reach the steps inside it."""

@@ -329,6 +329,11 @@ class Effects:
         except BaseException as error:
             return None, error
         with parts.lock:
+            if backoff and call.stored_error is not None:
+                # Its caller was cancelled during the delay.
+                return None, asyncio.CancelledError()
+            if backoff:
+                self._hooks.earlier.require_again(call.effect.nested)
             saving = [] if parts.driver.is_closed else [*self._hooks.before_effect(), *parts.journal.save()]
         await parts.reports.stored(is_async, *saving)
         if not step.repeat:
@@ -352,7 +357,8 @@ class Effects:
             is_cancelled = call.stored_error is not None
             if parts.driver.is_closed or is_cancelled or parts.driver.owes_calls(call.effect.path):
                 return False
-            inner = self.calls_behind(error)
+            behind = self.calls_behind(error)
+            inner = [failed for failed in behind if place_of("once", failed.name) in call.effect.nested]
             # Otherwise, the policies of nested effects would multiply.
             call.is_given_up = any(failed.is_given_up for failed in inner)
         may_repeat = step.repeat and all(failed.may_repeat for failed in inner)
@@ -361,10 +367,8 @@ class Effects:
         try:
             seconds = tries.delay_after(policy, error)
         except Exception as cause:
-            failure = RunFailed(f"the function when of step {step.name!r} has failed")
-            failure.__cause__ = cause
-            parts.driver.fail(failure)
-            return False
+            parts.report(f"the function when of step {step.name!r} has failed, so its policy gives up", cause)
+            seconds = None
         if seconds is None:
             call.is_given_up = True
             return False

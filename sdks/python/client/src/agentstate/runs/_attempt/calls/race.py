@@ -12,14 +12,12 @@ from ....errors import ConfigurationError
 from ..._jobs import Flag, Job
 from ..parts import Parts
 from ..scopes import Branch, Scope
+from ..unread_errors import UnreadErrors
 
 Competitor = Awaitable[Any] | Callable[[], Any]
 
 
-async def race(
-    is_async: bool, parts: Parts, competitors: Sequence[Competitor], on_late_error: Callable[[BaseException], None]
-) -> Any:
-    """``on_late_error`` gets the errors of losers."""
+async def race(is_async: bool, parts: Parts, competitors: Sequence[Competitor], unread: UnreadErrors) -> Any:
     if not competitors or not all(
         callable(given) or (is_async and isinstance(given, Awaitable)) for given in competitors
     ):
@@ -48,7 +46,7 @@ async def race(
             except BaseException as error:
                 decide(branch, first.set_exception, error)
                 if branch.has_lost and isinstance(error, Exception):
-                    on_late_error(error)
+                    unread.report(error)
 
     jobs = [Job(is_async, compete(*pair)) for pair in zip(competitors, branches, strict=True)]
     try:
@@ -64,4 +62,6 @@ async def race(
     for competitor in competitors:
         if isinstance(competitor, asyncio.Future):
             competitor.cancel()
+    if first.exception():
+        unread.watch_task()
     return first.result()

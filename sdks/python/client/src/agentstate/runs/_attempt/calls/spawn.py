@@ -10,10 +10,16 @@ from typing import Any
 
 from ...._concurrency.per_loop import has_running_loop
 from ...._concurrency.runtimes import result_of
-from ....errors import ConfigurationError
+from ....errors import ConfigurationError, RunFailed, RunInterrupted
 from ..._jobs import Job
 from ..parts import Parts
 from ..scopes import Branch, Scope
+
+
+def _is_uncancelled() -> bool:
+    """Whether no code has cancelled the current task. Python 3.10 doesn't record that."""
+    cancelling = getattr(asyncio.current_task(), "cancelling", None)
+    return cancelling is not None and cancelling() == 0
 
 
 def spawn(
@@ -22,10 +28,14 @@ def spawn(
     needs_loop = inspect.iscoroutinefunction(function) or isinstance(function, Coroutine)
     if not (callable(function) or needs_loop) or (needs_loop and not parts.loop):
         raise ConfigurationError("spawn needs a function; with an AsyncClient, it also takes a coroutine")
+    effects = parts.driver.scopes.effects
+    if (parts.driver.is_closed or effects) and isinstance(function, Coroutine):
+        function.close()
     if parts.driver.is_closed:
-        if isinstance(function, Coroutine):
-            function.close()
         return
+    if effects:
+        problem = f"spawn is called within the function of step {effects[-1].name!r}, which a replay skips"
+        raise parts.driver.fail(RunFailed(f"{problem}; call it outside that function"))
 
     async def run(is_async: bool) -> None:
         scope = Scope(branch=Branch())
@@ -34,8 +44,16 @@ def spawn(
         with parts.driver.scopes.within(scope):
             try:
                 await result_of(function if isinstance(function, Coroutine) else function())
-            except asyncio.CancelledError:
-                pass
+            except asyncio.CancelledError as error:
+                if (
+                    is_async
+                    and not isinstance(error, RunInterrupted)
+                    and _is_uncancelled()
+                    and not parts.driver.is_ending
+                ):
+                    failure = RuntimeError("a branch of spawn has awaited a cancelled task")
+                    failure.__cause__ = error
+                    on_error(failure)
             except BaseException as error:
                 on_error(error)
 
