@@ -14,6 +14,8 @@ const ACTIONS: Readonly<Record<RunAction['type'], true>> = {
   retry: true,
   discard: true,
   terminate: true,
+  permit: true,
+  end_permit: true,
   align: true,
 };
 

@@ -94,6 +94,9 @@ export interface ErrorExtras {
   readonly unreachable_groups?: readonly number[];
   readonly unreachable_namespaces?: readonly string[];
   readonly namespaces?: readonly object[];
+  /** The same for a list of runs, and for their summary. */
+  readonly runs?: readonly object[];
+  readonly summary?: object;
   readonly next_cursor?: string | undefined;
   /** The progress of a search index. */
   readonly state?: 'building';

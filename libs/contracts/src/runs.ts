@@ -1,6 +1,6 @@
 // The commands of runs. `sdks/runs/FORMAT.md` describes the objects and streams that they change.
 import type { ObjectVersion, Provenance } from './changes';
-import type { IdempotencyKey } from './identifiers';
+import type { Fence, IdempotencyKey } from './identifiers';
 
 /** The command level from which on the state machine has runs. */
 export const RUNS_LEVEL = 9;
@@ -14,6 +14,13 @@ export const RUN_IDS = {
   events: 'runs/events/',
   failure: 'runs/failure/',
 } as const;
+
+/**
+ * The key of the lease that the server holds for a namespace with runs, until that is removed or rewound. The keys of its
+ * permits begin with it, and they end in the same way.
+ */
+export const TENANCY_KEY = 'agentstate.tenancy';
+export const permitKey = (permit: string): string => `${TENANCY_KEY}/${permit}`;
 
 /** Workers of 0.2 claim only the type `queue`. `laterQueue` has a first run that they would serve wrongly. */
 export const RUN_TYPES = {
@@ -59,6 +66,8 @@ export type RunAction =
   | RetryRun
   | DiscardOutcomes
   | TerminateRuns
+  | GrantPermit
+  | EndPermit
   | AlignRuns;
 
 /** The fields that a caller or a parent gives to a new run. */
@@ -82,6 +91,7 @@ export interface SendRun extends NewRun {
   readonly retentionSeconds: number;
   /** The finished run whose idempotency keys this one gets. */
   readonly retryOf?: string | undefined;
+  readonly fence?: Fence | undefined;
 }
 
 /** The settings of a worker. */
@@ -96,6 +106,8 @@ export interface WorkerSettings {
   readonly listener?: string | undefined;
   /** Whether the worker has room for a run that may have killed its workers. Absent if it doesn't keep those apart. */
   readonly takesSuspect?: boolean | undefined;
+  /** The permit in the worker's token. Without it in force, the claim is rejected. */
+  readonly permit?: string | undefined;
 }
 
 export function agentsOf({
@@ -105,7 +117,10 @@ export function agentsOf({
   return agents ?? [agent ?? null];
 }
 
-/** Leases queues that a leader has found free, and starts their first runs. The results are each run and its lease. */
+/**
+ * Leases queues that a leader has found free, and starts their first runs. The results are each run and its lease, and
+ * after those the lease {@link TENANCY_KEY}.
+ */
 export interface ClaimRuns extends WorkerSettings {
   readonly type: 'claim';
   readonly owner: string;
@@ -270,6 +285,19 @@ export interface DiscardPlan {
 export interface TerminateRuns {
   readonly type: 'terminate';
   readonly thread: string;
+}
+
+/** Lets one worker claim runs. The result is the permit's lease. */
+export interface GrantPermit {
+  readonly type: 'permit';
+  readonly permit: string;
+  readonly ttlMs: number;
+}
+
+/** The worker starts no more runs. The result is `removed`, and has `hasMore` until the worker has no run left. */
+export interface EndPermit {
+  readonly type: 'end_permit';
+  readonly permit: string;
 }
 
 /** Cuts events that are newer than their runs, in a new fork. Each run that was examined has a result. */

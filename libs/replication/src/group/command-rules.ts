@@ -38,6 +38,7 @@ import {
   LIVE_MOVES_LEVEL,
   OWN_RETENTION_LEVEL,
   PATTERNS_LEVEL,
+  PERMITS_LEVEL,
   PROVENANCE_LEVEL,
   REMOVALS_LEVEL,
   REWINDS_LEVEL,
@@ -281,6 +282,8 @@ function levelOfWrite({ operations, merge }: WriteCommand): number {
 
 function levelOfRuns({ action }: RunsCommand): number {
   if (action.type === 'discard') return RUN_ERRORS_LEVEL;
+  if ('permit' in action && action.permit !== undefined) return PERMITS_LEVEL;
+  if (action.type === 'send' && action.fence) return PERMITS_LEVEL;
   if (action.type === 'retry') return action.isFromStep ? RUN_ERRORS_LEVEL : RULES_LEVEL;
   if (action.type === 'claim' && action.listener !== undefined) return STAYS_LEVEL;
   return action.type === 'report' && action.reports.some(needsListener) ? STAYS_LEVEL : RUNS_LEVEL;

@@ -74,3 +74,5 @@ export const RUN_INDEX_LEVEL = 10;
 
 /** Runs count the deaths of their workers, and a retry can discard outcomes. */
 export const RUN_ERRORS_LEVEL = 11;
+/** Workers can have permits, leaders list the namespaces with due runs, and a send can have a fence. */
+export const PERMITS_LEVEL = 11;

@@ -48,6 +48,8 @@ export const PeerKind = {
   /** Polls for pools of workers: the namespaces whose turn is next, and the stops and outcomes of runs. */
   runOffers: 52,
   runNews: 53,
+  /** For a launcher of workers: all namespaces with due runs. */
+  dueNamespaces: 54,
 } as const;
 export type PeerKind = (typeof PeerKind)[keyof typeof PeerKind];
 

@@ -1,5 +1,5 @@
 import { compareBytes, decodeUtf8, encodeUtf8 } from '#codec';
-import { LIMITS, type ReadOutcome, type ReadRequest } from '#contracts';
+import { LIMITS, type ReadOutcome, type ReadRequest, TENANCY_KEY } from '#contracts';
 import { readApplied } from '../rows/counters';
 import { decodeCursor, encodeCursor } from '../planner/cursor';
 import { Table } from '../store/format';
@@ -45,6 +45,7 @@ export function readNamedRows(
 }
 
 function describeLease(key: string, row: Uint8Array, nowMs: number): object | undefined {
+  if (key.startsWith(TENANCY_KEY)) return undefined;
   const { owner, token, expiresAtMs } = decodeLease(row);
   return expiresAtMs > nowMs ? { key, owner, token, expires_at: formatTime(expiresAtMs) } : undefined;
 }

@@ -6,6 +6,7 @@ import { HeadRow, readLabels } from '../rows/head-row';
 import { dropFailure } from '../runs/failures';
 import { RunsCommit } from '../runs/runs-commit';
 import { isUnfinished } from '../runs/stored-run';
+import { endTenancy } from '../runs/tenancy';
 import { Threads } from '../runs/threads';
 import { changeKey, headKey, prefixRange } from '../store/keys';
 import { inPages } from '../store/pages';
@@ -22,6 +23,7 @@ export function* stopRuns(context: RewindContext): Steps<readonly ChangeBatch[]>
   const prefix = headKey(ns.number, RUN_PREFIX, 0, RUN_PREFIX.length);
   const range = { ...prefixRange(prefix), gte: nextRunKey(context) ?? prefix };
   rewind.next = undefined;
+  endTenancy(state, ns.number);
   for (const [key, row] of inPages(state.rows, range)) {
     if (state.takePause()) yield;
     const { commitSeq: seq, operation, labels } = new HeadRow(row);

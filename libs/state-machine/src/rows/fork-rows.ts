@@ -1,8 +1,14 @@
 // The rows of FORMAT.md, "Forks".
-import { ByteReader, decodeUtf8, encodeUtf8 } from '#codec';
-import type { CopiedTotals, ForkLink, ForkSource, NamespaceOrigin } from '#contracts';
+import { ByteReader, compareBytes, decodeUtf8, encodeUtf8 } from '#codec';
+import {
+  type CopiedTotals,
+  type ForkLink,
+  type ForkSource,
+  type NamespaceOrigin,
+  TENANCY_KEY,
+} from '#contracts';
 import { Table } from '../store/format';
-import { joinKey, namespacePrefix, prefixRange, tableRange } from '../store/keys';
+import { joinKey, leaseKey, namespacePrefix, prefixRange, tableRange } from '../store/keys';
 import { type NamespaceRow, readNamespace } from './namespaces';
 import { readRules, Rules } from './rules-row';
 import type { Overlay } from '../store/overlay';
@@ -112,7 +118,11 @@ export function readLinksOf(
 export function isEmpty(reader: StateReader, { number, objects }: NamespaceRow): boolean {
   const hasRows = (table: number): boolean =>
     [...reader.scan({ ...prefixRange(namespacePrefix(table, number)), limit: 1 })].length > 0;
-  if (objects > 0 || [Table.streams, Table.leases].some(hasRows)) return false;
+  if (objects > 0 || hasRows(Table.streams)) return false;
+  // The server's own lease never expires.
+  const tenancy = leaseKey(number, encodeUtf8(TENANCY_KEY));
+  const leases = reader.scan({ ...prefixRange(namespacePrefix(Table.leases, number)), limit: 2 });
+  if ([...leases].some(([key]) => compareBytes(key, tenancy) !== 0)) return false;
   // Under earlier rules, a fork didn't keep the erasures of its target.
   return readRules(reader) >= Rules.budget || ![Table.erasures, Table.erasureReceipts].some(hasRows);
 }

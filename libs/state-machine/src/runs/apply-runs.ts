@@ -1,4 +1,12 @@
-import { type Applied, type OperationResult, RUN_IDS, type RunAction, type RunsCommand } from '#contracts';
+import {
+  type Applied,
+  type ClaimRuns,
+  type OperationResult,
+  RUN_IDS,
+  type RunAction,
+  type RunsCommand,
+} from '#contracts';
+import { checkFence } from '../objects/apply-write';
 import { rejected } from '../rows/rejection';
 import { Rules } from '../rows/rules-row';
 import type { Steps } from '../store/steps';
@@ -6,9 +14,11 @@ import { answer, discard, endAll, missingRun, retry, type RunOutcome, send } fro
 import { claim, EVENTS_ARE_LOST } from './claim';
 import { alignEvents } from './events';
 import { restoreForkedRun } from './invariant';
+import { endPermit, grantPermit, isPermitted, noteClaim } from './permits';
 import { reportAll, withdraw } from './report';
 import { type CommitContext, RunsCommit } from './runs-commit';
 import { StoredRun } from './stored-run';
+import { tenancyOf } from './tenancy';
 import { Threads } from './threads';
 import { after } from './transitions';
 import { ringAlarm } from './alarms';
@@ -34,9 +44,10 @@ export function* applyRuns({ ns, action, provenance }: RunsCommand, context: Com
 }
 
 function perform(threads: Threads, action: RunAction): readonly Result[] | Applied {
+  const { commit } = threads;
   switch (action.type) {
     case 'send':
-      return resultsOf(send(threads, action));
+      return checkFence(commit.state, action, commit.ns, commit.tsMs) ?? resultsOf(send(threads, action));
     case 'answer':
     case 'retry':
     case 'discard':
@@ -56,7 +67,11 @@ function perform(threads: Threads, action: RunAction): readonly Result[] | Appli
       return isComplete ? [{ kind: 'removed', count, hasMore: false }] : [];
     }
     case 'claim':
-      return claim(threads, action).flatMap(({ id, lease }): Result[] => [id, { kind: 'lease', lease }]);
+      return claimed(threads, action);
+    case 'permit':
+      return grantPermit(commit, action);
+    case 'end_permit':
+      return endPermit(threads, action.permit);
     case 'withdraw':
       withdraw(threads, action.id, action.token);
       return [];
@@ -65,6 +80,16 @@ function perform(threads: Threads, action: RunAction): readonly Result[] | Appli
     case 'align':
       return align(threads, action.ids);
   }
+}
+
+function claimed(threads: Threads, action: ClaimRuns): readonly Result[] | Applied {
+  const { commit } = threads;
+  if (!isPermitted(commit, action.permit))
+    return rejected('fence_stale', "the permit in the worker's token has ended");
+  const results = claim(threads, action).flatMap(({ id, lease }): Result[] => [id, { kind: 'lease', lease }]);
+  if (results.length === 0) return results;
+  if (action.permit !== undefined) noteClaim(commit, action.permit);
+  return commit.hasErrorRules ? [...results, { kind: 'lease', lease: tenancyOf(commit) }] : results;
 }
 
 function resultsOf(outcome: RunOutcome): readonly Result[] | Applied {

@@ -2,6 +2,7 @@ import { agentsOf, type ClaimRuns, type Lease, type ObjectVersion, RUN_IDS } fro
 import { collectChildren, hasFinishedParent } from './children';
 import { alignEvents } from './events';
 import { dropFailure } from './failures';
+import { withPermit } from './permits';
 import { RunningLimit } from './running-limit';
 import { withClaim } from './stays';
 import type { StoredRun } from './stored-run';
@@ -104,7 +105,7 @@ function start(threads: Threads, found: StoredRun, action: ClaimRuns): StoredRun
   // A leader of 0.3 passes on the listener of a forwarded claim, and ignores it.
   const claimed = hasBudget ? withClaim(run, action, seq) : run;
   return threads.save(
-    after(claimed, 'start', {
+    after(withPermit(claimed, action.permit), 'start', {
       ...death,
       attempts: failures + 1,
       worker: owner,

@@ -19,6 +19,7 @@ import { missingRun, refuseTooLarge } from './callers';
 import { startChild } from './children';
 import { noteMarks } from './discards';
 import { announce, appendEvents } from './events';
+import { isPermitted } from './permits';
 import { closedSleepMs, hasOutcome, storeClosedSleep, storeOnce } from './results';
 import { RunningLimit } from './running-limit';
 import { afterWork } from './setbacks';
@@ -79,7 +80,7 @@ function report(threads: Threads, action: ReportRuns, one: RunReport, limit: Run
       'fence_stale',
       `the events of run ${JSON.stringify(id)} were changed or restored: ${appended.detail}`,
     );
-  const isHeldBack = wakes && run?.isIdle === true && !limit.admit();
+  const isHeldBack = wakes && run?.isIdle === true && !(isPermitted(commit, run.permit) && limit.admit());
   if (run)
     changeRun(threads, run, isHeldBack ? { ...one, stay: { isIdle: true, questions: stay.questions } } : one);
   return applied(isHeldBack);

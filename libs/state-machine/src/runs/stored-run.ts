@@ -111,6 +111,7 @@ export interface RunChanges {
   readonly first_id?: string;
   readonly deaths?: number;
   readonly suspect?: true;
+  readonly permit?: string;
   readonly postponements?: number;
   readonly has_marks?: true;
   readonly answer_orders?: readonly Numbered[];
@@ -462,8 +463,13 @@ export class StoredRun {
     return new StoredRun(this.id, this.fields.withJson(name, json), this.isStopping, this.rules);
   }
 
+  /** The permit of its last claim. */
+  get permit(): string | undefined {
+    return this.hasErrorRules ? this.name('permit') : undefined;
+  }
+
   get tags(): Tags {
-    const { thread, status, events, listener, successor } = this;
+    const { thread, status, events, listener, successor, permit } = this;
     const [agent, parent] = [this.name('agent'), this.name('parent')];
     return {
       ...{ thread, status, events },
@@ -476,6 +482,8 @@ export class StoredRun {
       ...(this.isKept && { kept: 'true' }),
       ...(successor !== undefined && { successor }),
       ...(this.isIdle && { idle_token: `${this.stay?.token ?? 0}` }),
+      ...(permit !== undefined && status === 'running' && { permit }),
+      ...(permit !== undefined && this.isIdle && { idle_permit: permit }),
     };
   }
 

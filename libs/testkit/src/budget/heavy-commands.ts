@@ -25,7 +25,7 @@ import type { MeteredGroup, StoredObject } from './metered-group';
 import { claimRuns, reportRuns, sendRun, startRun } from './run-requests';
 import { rewind } from './rewind-commands';
 import { discardWideParent, retryWideParent, RETRY_USES } from './heavy-retries';
-import { STAY_USES } from './heavy-stays';
+import { endPermitOfIdleRuns, STAY_USES } from './heavy-stays';
 
 export type Use = (group: MeteredGroup, crowded: CrowdedState) => void;
 type Uses = Readonly<Record<string, Use>>;
@@ -57,6 +57,8 @@ const RUN_USES: Readonly<Record<RunAction['type'], Use>> = {
     for (const thread of ['long', 'journal'])
       while (group.runs(RUNS_NS, { type: 'terminate', thread }).length === 0);
   },
+  permit: (group) => void group.runs(RUNS_NS, { type: 'permit', permit: 'unused', ttlMs: 1_000 }),
+  end_permit: endPermitOfIdleRuns,
   align: (group) => align(group, RUNS_NS),
 };
 

@@ -1,7 +1,24 @@
 // The reports of staying handlers that cause the most work in a crowded state.
 import { type CrowdedState, listOf, RUNS_NS, textJson } from './crowded-state';
 import type { MeteredGroup } from './metered-group';
-import { claimRuns, reportRuns, startRun } from './run-requests';
+import { claimRuns, reportRuns, sendRun, startRun } from './run-requests';
+
+export function endPermitOfIdleRuns(group: MeteredGroup): void {
+  const permit = 'crowded';
+  group.runs(RUNS_NS, { type: 'permit', permit, ttlMs: 86_400_000 });
+  for (let at = 0; at < 50; at++)
+    sendRun(group, RUNS_NS, { id: `permitted-${at}`, inputJson: textJson(200_000) });
+  const claim = (): ReturnType<typeof claimRuns> =>
+    claimRuns(group, RUNS_NS, 'permitted-', undefined, permit);
+  for (let runs = claim(); runs.length > 0; runs = claim()) {
+    reportRuns(group, runs, { stay: { isIdle: true, questions: [{ id: 'ok', dataJson: 'null' }] } });
+  }
+  const hasMore = (): boolean =>
+    group
+      .runs(RUNS_NS, { type: 'end_permit', permit })
+      .some((result) => result.kind === 'removed' && result.hasMore);
+  while (hasMore());
+}
 
 export const STAY_USES = {
   'stays of large runs': (group: MeteredGroup, { heavy }: CrowdedState): void => {

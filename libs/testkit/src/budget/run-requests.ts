@@ -26,13 +26,19 @@ export function sendRun(group: MeteredGroup, ns: string, given: Send): void {
 }
 
 /** Claims the first runs of the ready queues that begin with a prefix. */
-export function claimRuns(group: MeteredGroup, ns: string, threads: string, agent?: string): HeldRun[] {
+export function claimRuns(
+  group: MeteredGroup,
+  ns: string,
+  threads: string,
+  agent?: string,
+  permit?: string,
+): HeldRun[] {
   const candidates = group
     .objects(ns, RUN_IDS.queue + threads)
     .filter(({ tags }) => tags['state'] === 'ready' && tags['agent'] === agent)
     .slice(0, LIMITS.claimObjects)
     .map(({ id, commit_seq: commitSeq }) => ({ id, commitSeq: commitSeq as CommitSeq }));
-  const settings = { owner: 'worker', ttlMs: LEASE_MS, maxAttempts: 5, retryDelayMs: 0, agent };
+  const settings = { owner: 'worker', ttlMs: LEASE_MS, maxAttempts: 5, retryDelayMs: 0, agent, permit };
   const results = group.runs(ns, { type: 'claim', candidates, listener: 'worker', ...settings });
   return results.flatMap((result, at) => {
     const next = results[at + 1];

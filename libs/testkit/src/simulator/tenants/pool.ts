@@ -173,7 +173,8 @@ export class Pool {
       if (claimed instanceof StateError) await client.pause(20);
       const attempts = (claimed instanceof StateError ? [] : claimed.claims).map(async ({ ns, outcome }) => {
         const [run, lease, ...others] = outcome.results;
-        if (others.length > 0) throw new SimulationFailure(`one claim has started several runs of ${ns}`);
+        if (others.some(({ kind }) => kind === 'object'))
+          throw new SimulationFailure(`one claim has started several runs of ${ns}`);
         if (run?.kind !== 'object' || lease?.kind !== 'lease')
           throw new SimulationFailure('a claim has no run');
         await new RunAttempt(
