@@ -7,11 +7,13 @@ import {
   randomBytes,
   timingSafeEqual,
 } from 'node:crypto';
+import { NAMESPACE_PATTERN } from '#contracts';
 import { badSignature, type Claims, listClaim, malformed, numberClaim } from './claims';
 import { isObject, LIST_ENTRIES_MAX, patternOf, type Restriction } from './grants';
 
 const LINKS_MAX = 8;
-const LINK_FIELDS = ['ns', 'ops', 'regions', 'exp', 'nonce'];
+const LINK_FIELDS = ['ns', 'ops', 'regions', 'exp', 'nonce', 'permit'];
+export const PERMIT_NAME = /^[0-9a-f]{32}$/;
 const CIPHER = 'aes-256-gcm';
 const IV_BYTES = 12;
 const TAG_BYTES = 16;
@@ -26,11 +28,18 @@ export interface TokenParts {
   readonly proof: string;
 }
 
+/** The token starts runs only in this namespace, and only while that has a permit with this name. */
+export interface Permit {
+  readonly ns: string;
+  readonly name: string;
+}
+
 /** One step of derivation. */
 export interface Link extends Restriction {
   /** Id of the token that this step has created. */
   readonly id: string;
   readonly expiresAtSeconds: number;
+  readonly permit: Permit | undefined;
 }
 
 export function splitToken(token: string): TokenParts {
@@ -64,8 +73,26 @@ export function linksOf({ signed, links }: TokenParts): readonly Link[] {
       throw malformed(`a list in a restriction has more than ${LIST_ENTRIES_MAX} entries`);
     id = digestOf(`${id}~${text}`);
     const expiresAtSeconds = numberClaim(fields, 'exp') ?? Infinity;
-    return { id, namespaces: ns?.map(patternOf), operations: ops && new Set(ops), regions, expiresAtSeconds };
+    const limits = { namespaces: ns?.map(patternOf), operations: ops && new Set(ops), regions };
+    return { id, ...limits, expiresAtSeconds, permit: permitOf(fields) };
   });
+}
+
+function permitOf(fields: Claims): Permit | undefined {
+  const permit = listClaim(fields, 'permit');
+  if (permit === undefined) return undefined;
+  const [ns = '', name = ''] = permit;
+  if (permit.length === 2 && NAMESPACE_PATTERN.test(ns) && PERMIT_NAME.test(name)) return { ns, name };
+  throw malformed('the permit of a restriction must be a list of a namespace and a name');
+}
+
+/** Returns a token with one more restriction. That of an identity provider must be {@link sealed} first. */
+export function derived({ signed, signature, links, proof }: TokenParts, restriction: Claims): string {
+  if (links.length >= LINKS_MAX)
+    throw malformed(`it already has ${LINKS_MAX} restrictions, so no token can be derived from it`);
+  const link = Buffer.from(JSON.stringify(restriction)).toString('base64url');
+  if (links.length === 0) return `${signed}.~${link}~${mac(signature, link)}`;
+  return [`${signed}.${signature}`, ...links, link, mac(proof, link)].join('~');
 }
 
 /** Rejects unknown fields: ignoring a restriction of a later release would widen the token. */

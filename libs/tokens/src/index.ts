@@ -1,5 +1,5 @@
 export { capabilityPermissions, CLOCK_SKEW_SECONDS, type Claims } from './claims';
-export { digestOf, linksOf, sealed, splitToken } from './derived';
+export { derived, digestOf, linksOf, type Permit, PERMIT_NAME, sealed, splitToken } from './derived';
 export {
   type Grant,
   type GrantJson,
@@ -7,6 +7,7 @@ export {
   grantJson,
   grantOf,
   isNamespacePattern,
+  LIST_ENTRIES_MAX,
   narrowed,
   type Operation,
   OPERATIONS,

@@ -9,7 +9,16 @@ import {
   malformed,
   type Permissions,
 } from './claims';
-import { checkProof, digestOf, linksOf, mac, splitToken, type TokenParts, unsealed } from './derived';
+import {
+  checkProof,
+  digestOf,
+  linksOf,
+  type Permit,
+  mac,
+  splitToken,
+  type TokenParts,
+  unsealed,
+} from './derived';
 import { joined } from './grants';
 import { type IssuerKeys, PROVIDER_ALGORITHMS } from './oidc/issuer-keys';
 import { mappedPermissions } from './oidc/mapping';
@@ -51,6 +60,7 @@ export interface VerifiedToken extends Permissions {
   readonly ancestors: readonly string[];
   /** Tokens with the same owner share their limits. */
   readonly owner: string;
+  readonly permit?: Permit | undefined;
 }
 
 /** The decision about a token needs data that the node doesn't have yet. Try once more after `ready`. */
@@ -192,6 +202,8 @@ export class TokenVerifier {
         // Joined once, because each change of a role or a revocation narrows the tokens of all open requests again.
         restrictions: [joined([...parent.restrictions, link])],
         expiresAtSeconds: Math.min(parent.expiresAtSeconds, link.expiresAtSeconds),
+        // A later link can't replace it, because that would widen the token.
+        permit: parent.permit ?? link.permit,
       }),
       this.verifyJwt({ ...decoded, signature }, signer, mayWait),
     );
