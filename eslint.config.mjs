@@ -52,7 +52,7 @@ const OUTSIDE_OF_JOBS = [
   // They serve waiting clients, watches or peers, and end with them.
   'changes/{bus-feed,changes-service,remote-tailer,scan-service}',
   'claims/{claim-desk,run-desk}',
-  'pools/{offer-board,run-news}',
+  'pools/{due-work,offer-board,run-news}',
   'quotas/quota-gate',
   'streams/combined-streams',
   // One request polls until its deadline.

@@ -128,6 +128,7 @@ export type {
 } from './checkpoints';
 export { rowPieces } from './row-pieces';
 export { isSnapshotRow } from './features/snapshots/edited-rows';
+export type { PermitState } from './features/pools/due-work';
 export type { PoolClaimed } from './features/pools/pool-claims';
 export type { NewsCursor } from './features/pools/run-news';
 export type { RunSummary } from './features/pools/run-summary';

@@ -8,7 +8,7 @@ import type { Replica } from '../../group/replica';
 import { MAX_HOPS, type PeerService } from '../../peers/peer-service';
 import { decodeForwardedClaim, encodeForwardedClaim } from '../../peers/request-messages';
 import type { Clock, Network } from '../../ports';
-import { CLAIM_LEVEL, PROVENANCE_LEVEL, RUN_INDEX_LEVEL } from '../../protocol/levels';
+import { CLAIM_LEVEL, PERMITS_LEVEL, PROVENANCE_LEVEL, RUN_INDEX_LEVEL } from '../../protocol/levels';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { ClaimLimits } from './claim-desk';
 import type { Claims } from './claims';
@@ -153,5 +153,6 @@ export class ClaimRouter {
 
 function levelOf({ runs }: ClaimRequest): number {
   if (!runs) return CLAIM_LEVEL;
+  if (runs.permit !== undefined) return PERMITS_LEVEL;
   return runs.agents ? RUN_INDEX_LEVEL : RUNS_LEVEL;
 }

@@ -4,12 +4,14 @@ import type { Replica } from '../../group/replica';
 import { PeerKind } from '../../protocol/peer-kinds';
 import { ClaimRouter } from './claim-router';
 import { Claims } from './claims';
-import type { Offers, OffersRequest } from './offer-line';
+import type { DueRequest, Offer, Offers, OffersRequest } from './offer-line';
 
 export interface ClaimsPart extends NodePart {
   readonly operations: Pick<ClaimRouter, 'claim'>;
   /** Returns the namespaces of a group whose turn in a pool is next. */
   readonly offers: (leader: Replica, request: OffersRequest) => Promise<Offers>;
+  /** Returns all namespaces of a group that have due runs. */
+  readonly due: (leader: Replica, request: DueRequest) => Promise<readonly Offer[]>;
 }
 
 /** Leases free objects to clients, and lets them wait for objects at the leader. */
@@ -19,6 +21,7 @@ export function claimsPart(context: NodeContext): ClaimsPart {
   return {
     operations: router,
     offers: (leader, request) => claims.offers(leader, request),
+    due: (leader, request) => claims.due(leader, request),
     stage: () => ({ admit: (proposal, next) => claims.limitWakes(proposal, next) }),
     requests: {
       [PeerKind.claim]: (from, body) => router.serve(from, body),

@@ -16,7 +16,7 @@ import type { Clock } from '../../ports';
 import { RUN_INDEX_LEVEL, STAYS_LEVEL } from '../../protocol/levels';
 import { ClaimDesk, type ClaimLimits } from './claim-desk';
 import { LastTurns } from './last-turns';
-import type { Offers, OffersRequest } from './offer-line';
+import type { DueRequest, Offer, Offers, OffersRequest } from './offer-line';
 import { RunDesk } from './run-desk';
 
 export interface ClaimsOptions {
@@ -83,13 +83,11 @@ export class Claims {
   }
 
   async offers(replica: Replica, request: OffersRequest): Promise<Offers> {
-    if (!replica.isReadyLeader) throw noLeader();
-    const desk = this.runDeskOf(replica);
-    if (!desk)
-      throw new StateError('not_ready', 'The runs are being indexed after an upgrade; try again shortly.', {
-        retry_after: 1,
-      });
-    return desk.offers(request);
+    return this.readyDeskOf(replica).offers(request);
+  }
+
+  async due(replica: Replica, request: DueRequest): Promise<readonly Offer[]> {
+    return this.readyDeskOf(replica).due(request);
   }
 
   /** Adds `max_running` to reports in which an idle handler continues, because its run then starts without a claim. */
@@ -137,6 +135,15 @@ export class Claims {
       this.desks.set(replica, desk);
     }
     return desk;
+  }
+
+  private readyDeskOf(replica: Replica): RunDesk {
+    if (!replica.isReadyLeader) throw noLeader();
+    const desk = this.runDeskOf(replica);
+    if (desk) return desk;
+    throw new StateError('not_ready', 'The runs are being indexed after an upgrade; try again shortly.', {
+      retry_after: 1,
+    });
   }
 
   private runDeskOf(replica: Replica): RunDesk | undefined {

@@ -21,6 +21,14 @@ export interface OffersRequest extends Pool {
   readonly waitMs: number;
   /** Whether a worker waits at that node. */
   readonly isIdle: boolean;
+  /** The owner of the token with which the pool has first claimed at that node. */
+  readonly owner?: string | undefined;
+}
+
+/** Without `agents`, the runs of all agents count. */
+export interface DueRequest {
+  readonly patterns: readonly NamespacePattern[];
+  readonly agents: readonly string[] | undefined;
 }
 
 export interface Offers {
@@ -45,6 +53,8 @@ export class OfferLine {
   /** The nodes at which a worker of the pool waits, each with the end of its request. */
   readonly idleUntilMs = new Map<MemberId, number>();
   usedMs = 0;
+  /** Its place counts towards the share of this owner of tokens. */
+  owner: string | undefined;
   private readonly sorted: Offer[];
   private readonly byName: Map<string, Offer>;
   private changes = 0;

@@ -13,13 +13,24 @@ import type { Replica } from '../../group/replica';
 import type { Clock } from '../../ports';
 import type { ClaimLimits, TakenObjects } from './claim-desk';
 import type { LastTurns } from './last-turns';
-import { keyOfPool, type Offer, OfferLine, type Offers, type OffersRequest, type Pool } from './offer-line';
+import {
+  compareOffers,
+  type DueRequest,
+  keyOfPool,
+  type Offer,
+  OfferLine,
+  type Offers,
+  type OffersRequest,
+  type Pool,
+} from './offer-line';
 import { compareAge, type DueQueue, TenantRuns } from './tenant-runs';
 
 /** The namespaces that are examined in one turn of the event loop. */
 const STEP_TENANTS = 128;
 /** Every change of a namespace's runs is compared with each line. */
 const LINES = 1_024;
+/** The namespaces in one list of those with due runs. */
+const DUE_NAMESPACES = 10_000;
 /** A line or a desk without requests is removed after this time. */
 const IDLE_MS = 30_000;
 
@@ -111,12 +122,12 @@ export class RunDesk implements StateFollower {
   }
 
   /** Resolves with the namespaces whose turn is next, once these differ from the request's version or its wait has ended. */
-  async offers({ from, version, waitMs, isIdle, ...pool }: OffersRequest): Promise<Offers> {
+  async offers({ from, version, waitMs, isIdle, owner, ...pool }: OffersRequest): Promise<Offers> {
     await this.discovered;
     const { clock } = this.options;
     if (version === undefined) this.examineTouched();
     this.refuseWhenClosed();
-    const line = this.lineOf(pool);
+    const line = this.lineOf(pool, owner);
     line.idleUntilMs.set(from, isIdle ? clock.monotonicMs() + waitMs : 0);
     if (line.version === version)
       await new Promise<void>((resolve) => {
@@ -131,6 +142,18 @@ export class RunDesk implements StateFollower {
     this.usedMs = line.usedMs = clock.monotonicMs();
     this.refuseWhenClosed();
     return line.first;
+  }
+
+  /** Resolves with the namespaces that have a due run, in the order of their turns. It needs no line. */
+  async due({ patterns, agents }: DueRequest): Promise<readonly Offer[]> {
+    await this.discovered;
+    this.examineTouched(Infinity);
+    this.refuseWhenClosed();
+    this.usedMs = this.options.clock.monotonicMs();
+    return [...this.tenants.values()]
+      .flatMap((tenant) => this.offerOf(tenant, { patterns, agents: agents ?? tenant.agents }) ?? [])
+      .sort(compareOffers)
+      .slice(0, DUE_NAMESPACES);
   }
 
   /** Ends the waits in a namespace, or in all of them. Their clients must be served elsewhere. */
@@ -194,11 +217,11 @@ export class RunDesk implements StateFollower {
     return tenant;
   }
 
-  private lineOf({ patterns, agents }: Pool): OfferLine {
+  private lineOf({ patterns, agents }: Pool, owner: string | undefined): OfferLine {
     const pool = { patterns, agents };
     const known = this.lines.get(keyOfPool(pool));
     if (known) return known;
-    if (this.lines.size >= LINES)
+    if (this.lines.size >= LINES && !this.makeRoom(owner))
       throw new StateError(
         'rate_limited',
         `Workers with ${LINES} different patterns, tokens or sets of agents already serve this group. Let more workers share the same ones.`,
@@ -207,8 +230,21 @@ export class RunDesk implements StateFollower {
     this.examineTouched(Infinity);
     const offers = [...this.tenants.values()].flatMap((tenant) => this.offerOf(tenant, pool) ?? []);
     const line = new OfferLine(pool, this.options.newLineId(), offers);
+    line.owner = owner;
     this.lines.set(keyOfPool(pool), line);
     return line;
+  }
+
+  /** Removes the newest line of the owner with the most lines, unless `owner` would then have more than that one. */
+  private makeRoom(owner: string | undefined): boolean {
+    const counts = new Map<string | undefined, number>();
+    for (const line of this.lines.values()) counts.set(line.owner, (counts.get(line.owner) ?? 0) + 1);
+    const most = Math.max(...counts.values());
+    if (most <= (counts.get(owner) ?? 0) + 1) return false;
+    const removed = [...this.lines.values()].findLast((line) => counts.get(line.owner) === most) as OfferLine;
+    this.lines.delete(keyOfPool(removed.pool));
+    for (const poll of [...removed.polls]) poll();
+    return true;
   }
 
   private touch(tenant: TenantRuns): void {

@@ -53,6 +53,11 @@ export class TenantRuns {
     return this.fronts.size + this.taken.size === 0;
   }
 
+  /** The agents that have a free queue. */
+  get agents(): readonly string[] {
+    return [...this.fronts.keys()];
+  }
+
   get isLimited(): boolean {
     return this.maxRunning !== undefined;
   }

@@ -1,10 +1,15 @@
 import type { GroupId } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import { compareOffers, type Offer, type Offers, type OffersRequest, type Pool } from '../claims/offer-line';
+import { isUnavailable } from './group-failures';
 import { type LeaderPolls, POLL_AGAIN_MS, POLL_MS } from './leader-polls';
 
 /** A claim that needs current offers waits this long for a slow leader, and then chooses among the others. */
 const SLOW_LEADER_MS = 1_000;
+/** A group that is unavailable for less time is only changing its leader. That is no failure for the workers. */
+const LEADER_CHANGE_MS = 3_000;
+/** The delay of the next poll after a leader has refused the pool. */
+const REFUSED_MS = 1_000;
 
 /** A namespace whose turn it is, and the number of runs that it may start. */
 export interface Turn {
@@ -19,6 +24,7 @@ interface GroupOffers {
   poll?: { readonly isIdle: boolean };
   /** Set while its leader can't be reached. */
   error?: Error | undefined;
+  failingSinceMs?: number | undefined;
   readonly onResponse: Set<() => void>;
 }
 
@@ -41,11 +47,15 @@ export class OfferBoard {
     readonly pool: Pool,
     private readonly polls: LeaderPolls<OffersRequest, Offers>,
     private readonly context: Pick<NodeContext, 'clock' | 'member' | 'routing'>,
+    private readonly owner: string | undefined,
   ) {}
 
   /** The groups whose offers are missing, and whether that is all of them. */
   get failures(): { readonly errors: ReadonlyMap<GroupId, Error>; readonly isTotal: boolean } {
-    const errors = new Map([...this.groups].flatMap(([group, { error }]) => (error ? [[group, error]] : [])));
+    const errors = new Map<GroupId, Error>();
+    const fromMs = this.context.clock.monotonicMs() - LEADER_CHANGE_MS;
+    for (const [group, { error, failingSinceMs = 0 }] of this.groups)
+      if (error && (!isUnavailable(error) || failingSinceMs <= fromMs)) errors.set(group, error);
     return { errors, isTotal: errors.size === this.groups.size };
   }
 
@@ -156,13 +166,25 @@ export class OfferBoard {
       known.offers = page?.offers.filter(({ ns }) => routing.mayServe(ns)) ?? [];
       known.version = page?.version;
       known.error = error;
+      known.failingSinceMs = error && (known.failingSinceMs ?? clock.monotonicMs());
       for (const resolve of known.onResponse) resolve();
       known.onResponse.clear();
       this.serve();
       if (page) this.poll(group);
-      else clock.after(POLL_AGAIN_MS, () => void (isCurrent() && this.poll(group)));
+      else
+        clock.after(
+          isUnavailable(error) ? POLL_AGAIN_MS : REFUSED_MS,
+          () => void (isCurrent() && this.poll(group)),
+        );
     };
-    const request = { ...this.pool, ...poll, from: member, version: known.version, waitMs: POLL_MS };
+    const request = {
+      ...this.pool,
+      ...poll,
+      from: member,
+      owner: this.owner,
+      version: known.version,
+      waitMs: POLL_MS,
+    };
     this.polls.poll(group, request).then(responded, (error: Error) => responded(undefined, error));
   }
 }

@@ -25,6 +25,8 @@ const OF_ONE_NAMESPACE: readonly ErrorCode[] = ['no_leader', 'not_ready', 'timeo
 export interface PoolClaim extends Omit<ClaimRequest, 'ns' | 'idempotency' | 'runs'> {
   readonly patterns: readonly NamespacePattern[];
   readonly runs: WorkerSettings;
+  /** The owner of the worker's token. Such owners share the places for pools evenly. */
+  readonly tokenOwner?: string | undefined;
   /** Returns the runs that the rate limits of a namespace allow. With 0, it is offered again after the next poll. */
   readonly allowanceOf?: (ns: string) => number;
 }
@@ -55,11 +57,14 @@ export class PoolClaims {
     },
   ) {}
 
-  async claim({ patterns, allowanceOf, ...request }: PoolClaim, limits: ClaimLimits): Promise<PoolClaimed> {
+  async claim(
+    { patterns, allowanceOf, tokenOwner, ...request }: PoolClaim,
+    limits: ClaimLimits,
+  ): Promise<PoolClaimed> {
     const { clock, router } = this.context;
     const endMs = clock.monotonicMs() + request.waitMs;
     router.refuseWhenDraining();
-    const board = this.boardOf(patterns, request.runs);
+    const board = this.boardOf(patterns, request.runs, tokenOwner);
     await board.refresh({ isForced: request.waitMs === 0 });
     while (!router.isDraining && !limits.signal.aborted && clock.monotonicMs() < endMs + limits.timeoutMs) {
       const turns = await board.take(request.limit, Math.max(0, endMs - clock.monotonicMs()), limits.signal);
@@ -102,10 +107,15 @@ export class PoolClaims {
     for (const key of this.boards.keys()) this.close(key);
   }
 
-  private boardOf(patterns: readonly NamespacePattern[], worker: WorkerSettings): OfferBoard {
+  private boardOf(
+    patterns: readonly NamespacePattern[],
+    worker: WorkerSettings,
+    owner: string | undefined,
+  ): OfferBoard {
     const groups = this.parts.groups.remembered(patterns).keys();
     const pool = { patterns, agents: agentNamesOf(worker) };
-    const board = this.boards.get(keyOfPool(pool)) ?? new OfferBoard(pool, this.parts.polls, this.context);
+    const board =
+      this.boards.get(keyOfPool(pool)) ?? new OfferBoard(pool, this.parts.polls, this.context, owner);
     this.boards.set(keyOfPool(pool), board);
     board.follow(groups);
     return board;

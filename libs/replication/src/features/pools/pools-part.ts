@@ -2,11 +2,12 @@ import type { NamespacePattern } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import { upgradePending } from '../../errors';
-import { RUN_INDEX_LEVEL } from '../../protocol/levels';
+import { PERMITS_LEVEL, RUN_INDEX_LEVEL } from '../../protocol/levels';
 import { PeerKind } from '../../protocol/peer-kinds';
 import type { ReadOptions } from '../../protocol/reads';
 import type { ClaimLimits } from '../claims/claim-desk';
 import type { ClaimsPart } from '../claims/claims-part';
+import { DueWork, type Work, type WorkRequest } from './due-work';
 import { LeaderPolls } from './leader-polls';
 import { type PoolClaim, type PoolClaimed, PoolClaims } from './pool-claims';
 import { PoolGroups } from './pool-groups';
@@ -19,7 +20,7 @@ export interface PoolOperations {
   /** Starts runs of the namespaces whose turn it is; waits if none is due. Rejects like a claim. */
   claim(request: PoolClaim, limits: ClaimLimits): Promise<PoolClaimed>;
   news(request: NewsRequest, signal: AbortSignal): Promise<News>;
-  /** Like `summary`, it rejects if one of the groups can't be read. */
+  work(request: WorkRequest, options: ReadOptions): Promise<Work>;
   list(query: RunQuery, options: ReadOptions): Promise<RunPage>;
   summary(patterns: readonly NamespacePattern[], options: ReadOptions): Promise<RunSummary>;
 }
@@ -29,14 +30,19 @@ export interface PoolsPart extends NodePart {
 }
 
 /** Serves and lists runs across namespaces; see docs/adr/0260-pools.md. */
-export function poolsPart(context: NodeContext, { operations, offers }: ClaimsPart): PoolsPart {
+export function poolsPart(context: NodeContext, { operations, offers, due }: ClaimsPart): PoolsPart {
   const groups = new PoolGroups(context);
   const polls = new LeaderPolls(context, PeerKind.runOffers, offers);
   const claims = new PoolClaims(context, { groups, polls, claims: operations });
   const news = new RunNews(context, groups);
   const listing = new RunListing(context, groups);
-  const whenSupported = async <Result>(request: () => Promise<Result>): Promise<Result> => {
-    if (context.router.commandLevel < RUN_INDEX_LEVEL) throw upgradePending();
+  const duePolls = new LeaderPolls(context, PeerKind.dueNamespaces, due);
+  const work = new DueWork(context, groups, duePolls);
+  const whenSupported = async <Result>(
+    request: () => Promise<Result>,
+    level = RUN_INDEX_LEVEL,
+  ): Promise<Result> => {
+    if (context.router.commandLevel < level) throw upgradePending();
     return request();
   };
   const drain = (): void => {
@@ -47,12 +53,14 @@ export function poolsPart(context: NodeContext, { operations, offers }: ClaimsPa
     operations: {
       claim: (request, limits) => whenSupported(() => claims.claim(request, limits)),
       news: (request, signal) => whenSupported(() => news.read(request, signal)),
+      work: (request, options) => whenSupported(() => work.read(request, options), PERMITS_LEVEL),
       list: (query, options) => whenSupported(() => listing.list(query, options)),
       summary: (patterns, options) =>
         whenSupported(() => summarizeRuns(context, { patterns, leads: groups.current(patterns) }, options)),
     },
     requests: {
       [PeerKind.runOffers]: (from, body) => polls.serve(from, body),
+      [PeerKind.dueNamespaces]: (from, body) => duePolls.serve(from, body),
       [PeerKind.runNews]: (from, body) => news.serve(from, body),
     },
     tick: () => {

@@ -6,9 +6,11 @@ import {
   RUN_IDS,
   type RunFilter,
   type RunPlace,
+  type StateError,
 } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import type { ReadOptions } from '../../protocol/reads';
+import { GroupFailures } from './group-failures';
 import type { PoolGroups } from './pool-groups';
 
 /** A page ends early after this many reads of each group, which can have skipped the runs of other patterns and agents. */
@@ -29,6 +31,8 @@ export interface RunQuery extends RunFilter {
 export interface RunPage {
   readonly objects: readonly Uint8Array[];
   readonly next?: ListPlace | undefined;
+  /** The groups whose runs are missing. */
+  readonly failures: ReadonlyMap<GroupId, StateError>;
 }
 
 interface Found {
@@ -44,19 +48,21 @@ export class RunListing {
   ) {}
 
   async list(query: RunQuery, options: ReadOptions): Promise<RunPage> {
-    const { runs, next } = await this.find(query, options);
+    const unread = new GroupFailures();
+    const { runs, next } = await this.find(query, options, unread);
+    const failures = unread.errors;
     const objects: Uint8Array[] = [];
     let bytes = 0;
     for (let at = 0; at < runs.length; at += PARALLEL_RUNS) {
       const batch = runs.slice(at, at + PARALLEL_RUNS);
       const read = await Promise.all(batch.map((run) => this.objectOf(run, options)));
       for (const [index, json] of read.entries()) {
-        if (bytes >= LIMITS.pageBytes) return { objects, next: runs[at + index - 1]?.listed };
+        if (bytes >= LIMITS.pageBytes) return { objects, next: runs[at + index - 1]?.listed, failures };
         if (json) objects.push(json);
         bytes += json?.length ?? 0;
       }
     }
-    return { objects, next };
+    return { objects, next, failures };
   }
 
   private async objectOf({ ns, id }: FoundRun, options: ReadOptions): Promise<Uint8Array | undefined> {
@@ -64,14 +70,18 @@ export class RunListing {
     return outcome.kind === 'object' ? outcome.json : undefined;
   }
 
-  private async find(query: RunQuery, options: ReadOptions): Promise<Found> {
+  private async find(query: RunQuery, options: ReadOptions, unread: GroupFailures): Promise<Found> {
     const { routing } = this.context;
     // During a move, two groups have the same run.
     const runs = new Map<string, Found['runs'][number]>();
     let next = query.before;
     for (let round = 1; round <= MAX_ROUNDS; round++) {
       const { changes } = routing;
-      const found = await this.findInAll({ ...query, before: next, limit: query.limit - runs.size }, options);
+      const found = await this.findInAll(
+        { ...query, before: next, limit: query.limit - runs.size },
+        options,
+        unread,
+      );
       // A namespace may have moved from a group that was read later to one that was read earlier.
       if (routing.changes !== changes && round < MAX_ROUNDS / 5) continue;
       for (const run of found.runs) {
@@ -84,9 +94,11 @@ export class RunListing {
     return { runs: [...runs.values()], next };
   }
 
-  private async findInAll(query: RunQuery, options: ReadOptions): Promise<Found> {
-    const leads = [...this.groups.current(query.patterns)];
-    const pages = await Promise.all(leads.map(([group, ns]) => this.findIn(group, ns, query, options)));
+  private async findInAll(query: RunQuery, options: ReadOptions, unread: GroupFailures): Promise<Found> {
+    const leads = this.groups.current(query.patterns);
+    const pages = await unread.ofAvailable(leads.keys(), (group) =>
+      this.findIn(group, leads.get(group) as string, query, options),
+    );
     // The merged list is complete only down to the first place at which a group has stopped.
     const [end] = pages.flatMap(({ next }) => (next ? [next] : [])).sort(newestFirst);
     const runs = pages

@@ -1,6 +1,14 @@
-import { type NamespacePattern, RUN_STATES, type RunCount, type RunState } from '#contracts';
+import {
+  type GroupId,
+  type NamespacePattern,
+  RUN_STATES,
+  type RunCount,
+  type RunState,
+  type StateError,
+} from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import type { ReadOptions } from '../../protocol/reads';
+import { GroupFailures } from './group-failures';
 import type { Leads } from './pool-groups';
 
 export type StateCounts = Record<RunState, number>;
@@ -18,6 +26,10 @@ export interface RunSummary {
   readonly counts: StateCounts;
   /** The oldest backlog first, then the most failures. */
   readonly agents: readonly AgentRuns[];
+  /** All namespaces whose runs it has counted. */
+  readonly namespaces: ReadonlySet<string>;
+  /** The groups whose runs are missing. */
+  readonly failures: ReadonlyMap<GroupId, StateError>;
 }
 
 const noCounts = (): StateCounts => Object.fromEntries(RUN_STATES.map((state) => [state, 0])) as StateCounts;
@@ -30,8 +42,10 @@ export async function summarizeRuns(
 ): Promise<RunSummary> {
   const counts = noCounts();
   const agents = new Map<string, AgentRuns>();
+  const namespaces = new Set<string>();
   const add = ({ ns, agent, state, count, dueMs }: RunCount): void => {
     counts[state] += count;
+    namespaces.add(ns);
     if (state === 'done' || state === 'stopped' || state === 'retried') return;
     const key = JSON.stringify([ns, agent]);
     const runs = agents.get(key) ?? { ns, agent, counts: noCounts() };
@@ -39,7 +53,8 @@ export async function summarizeRuns(
     runs.counts[state] += count;
     runs.dueMs ??= dueMs;
   };
-  const readGroup = async (ns: string): Promise<void> => {
+  const readGroup = async (group: GroupId): Promise<void> => {
+    const ns = leads.get(group) as string;
     let cursor: string | undefined;
     do {
       const { outcome } = await router.read({ kind: 'runCounts', ns, patterns, cursor }, options);
@@ -48,8 +63,9 @@ export async function summarizeRuns(
       cursor = outcome.nextCursor;
     } while (cursor !== undefined);
   };
-  await Promise.all(Array.from(leads.values(), readGroup));
-  return { counts, agents: [...agents.values()].sort(compareUrgency) };
+  const unread = new GroupFailures();
+  await unread.ofAvailable(leads.keys(), readGroup);
+  return { counts, agents: [...agents.values()].sort(compareUrgency), namespaces, failures: unread.errors };
 }
 
 function compareUrgency(left: AgentRuns, right: AgentRuns): number {
