@@ -135,12 +135,33 @@ export class Authorizer {
     }
   }
 
+  /**
+   * Counts a read by pattern for the rate limits and the audit log of the namespaces that it has found, or that its token
+   * names. A read of several has the lowest of their limits, but a count of its own, so that no tenant can block an operator.
+   */
+  countFound(access: Access, patterns: readonly NamespacePattern[], found: Iterable<string>): void {
+    if (!access.pattern) return;
+    const names = new Set([...found, ...patterns.flatMap(({ text, isPrefix }) => (isPrefix ? [] : text))]);
+    let lowest: { readonly ns: string; readonly qps: number } | undefined;
+    for (const ns of names)
+      for (const { qps } of this.limitsOf(ns)) if (qps < (lowest?.qps ?? Infinity)) lowest = { ns, qps };
+    if (lowest && names.size === 1) this.limitNamespace(lowest.ns);
+    else if (lowest) this.take(lowest.ns, `p:${access.capability?.owner ?? ''}`, lowest.qps);
+    for (const ns of names) access.otherNamespaces.push({ ns, operation: access.operation });
+  }
+
   /** Applies all checks to a further namespace, which a request names in its body or query. */
-  authorizeNamespace(ns: string, { operation, capability, otherNamespaces }: Access): void {
+  authorizeNamespace(ns: string, { ns: ownNs, operation, capability, otherNamespaces }: Access): void {
     otherNamespaces.push({ ns, operation });
     this.checkPermission(capability, operation, ns);
     this.checkRegionPin(ns, operation);
-    this.limitNamespace(ns);
+    // The request has already counted for its own namespace.
+    if (ns !== ownNs) this.limitNamespace(ns);
+  }
+
+  /** Throws unless the token also has these operations on the namespace of its request. */
+  requireOperations({ ns, capability }: Access, operations: readonly CapabilityOperation[]): void {
+    for (const operation of operations) this.checkPermission(capability, operation, ns);
   }
 
   /** Throws if a request may not change the objects and streams of runs directly. */
@@ -266,10 +287,16 @@ export class Authorizer {
   }
 
   private limitNamespace(ns: string): void {
+    for (const { subject, qps } of this.limitsOf(ns)) this.take(ns, subject, qps);
+  }
+
+  private limitsOf(ns: string): readonly { readonly subject: string; readonly qps: number }[] {
     const { rateLimitQps } = this.config;
     const maxQps = this.settingsOf(ns)?.maxQps;
-    if (rateLimitQps > 0) this.take(ns, `n:${ns}`, rateLimitQps);
-    if (maxQps !== undefined) this.take(ns, `s:${ns}`, maxQps);
+    const limits = [];
+    if (rateLimitQps > 0) limits.push({ subject: `n:${ns}`, qps: rateLimitQps });
+    if (maxQps !== undefined) limits.push({ subject: `s:${ns}`, qps: maxQps });
+    return limits;
   }
 
   private checkCapability({ grants }: Capability, operation: CapabilityOperation, ns?: string): void {

@@ -1,10 +1,15 @@
+import { setTimeout } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { encodeClaimRequest } from '#codec';
 import {
   type ClaimRequest,
   type ClientCommand,
+  type CommitSeq,
+  matchesPattern,
+  type NamespacePattern,
   type OperationResult,
   StateError,
+  TENANCY_KEY,
   type WorkerSettings,
 } from '#contracts';
 import type { Engine, PoolClaimed } from '#replication';
@@ -26,6 +31,8 @@ import type { ClaimDto } from './claim.dto';
 
 /** After a longer delay, for example of a frozen node, the client may have got the leases through a retry elsewhere. */
 const RELEASE_WITHIN_MS = 1_000;
+/** The claim of a pool's worker gets no error for a namespace above its rate limit. It ends empty after this time. */
+const RATE_LIMITED_MS = 250;
 
 type ClaimFields = Omit<ClaimDto, 'filter' | 'fair'>;
 
@@ -80,11 +87,15 @@ export class ClaimsService {
   }
 
   /** Like {@link take}, for the runs of all namespaces that match the request's pattern. */
-  takeAcross(
+  async takeAcross(
     request: ApiRequest<ClaimFields>,
+    reply: ApiReply,
     { filter, runs }: Pick<ClaimRequest, 'filter'> & { readonly runs: WorkerSettings },
   ): Promise<PoolClaimed | undefined> {
     const patterns = this.authorizer.namespacesOf(request.access, WORKER_NEEDS.operations);
+    const { capability } = request.access;
+    const permit = capability?.token.permit;
+    if (permit) return this.takePermitted(request, reply, { ns: permit.ns, filter, runs }, patterns);
     const claim = {
       patterns,
       filter,
@@ -92,6 +103,7 @@ export class ClaimsService {
       isFair: true,
       runs,
       provenance: provenanceOf(request),
+      tokenOwner: capability?.owner,
     };
     const allowanceOf = (ns: string): number => this.authorizer.allowanceOf(ns);
     const needs = { ...WORKER_NEEDS, patterns };
@@ -105,6 +117,34 @@ export class ClaimsService {
           Promise.all(claims.map(({ ns, outcome }) => this.release({ ...claim, ns }, outcome.results))),
       },
     );
+  }
+
+  /** A worker with a permit serves one namespace, so it takes no place among the pools. */
+  private async takePermitted(
+    request: ApiRequest<ClaimFields>,
+    reply: ApiReply,
+    { ns, filter, runs }: Pick<ClaimRequest, 'ns' | 'filter' | 'runs'>,
+    patterns: readonly NamespacePattern[],
+  ): Promise<PoolClaimed | undefined> {
+    if (!matchesPattern(ns, patterns))
+      throw new StateError(
+        'namespace_denied',
+        `The token can claim only the runs of ${ns}. Give the worker a pattern that matches it.`,
+      );
+    this.authorizer.checkRegionPin(ns, 'LEASE');
+    const terms = termsOf(request);
+    const limit = Math.min(terms.limit, Math.ceil(this.authorizer.allowanceOf(ns)));
+    if (limit === 0) return setTimeout(Math.min(terms.waitMs, RATE_LIMITED_MS), { claims: [] });
+    const claim = { ns, filter, ...terms, limit, isFair: true, runs };
+    const outcome = await this.forClient(
+      request,
+      { needs: { ...WORKER_NEEDS, patterns }, waitMs: claim.waitMs },
+      {
+        take: (signal) => this.request(request, reply, claim, signal),
+        giveBack: (done) => this.release(claim, done.replayed ? [] : done.results),
+      },
+    );
+    return outcome && { claims: outcome.results.length > 0 ? [{ ns, outcome }] : [] };
   }
 
   /** Ends the wait of a claim, and gives its objects back, if the client disconnects or loses a permission. */
@@ -143,11 +183,17 @@ export class ClaimsService {
     const idempotency = idempotencyKeyOf(request.headers, () =>
       encodeClaimRequest({ ...claim, runs, waitMs: 0 }),
     );
+    const endMs = performance.now() + claim.waitMs;
     const outcome = await this.engine.claim(
       { ...claim, idempotency, provenance: provenanceOf(request) },
       { ...writeOptions(request.access), signal },
     );
-    return doneOf(reply, outcome);
+    if (outcome.kind !== 'rejected' || outcome.code !== 'fence_stale') return doneOf(reply, outcome);
+    // Its permit has ended. An error would end the worker, which must first finish its runs.
+    await setTimeout(Math.max(0, endMs - performance.now()), undefined, { signal, ref: false }).catch(
+      () => undefined,
+    );
+    return { kind: 'done', commitSeq: 0 as CommitSeq, results: [] };
   }
 
   /** Releases objects that were claimed for a client that disconnected or lost its permission in the meantime. */
@@ -156,7 +202,7 @@ export class ClaimsService {
     results: readonly OperationResult[],
   ): Promise<void> {
     for (const [at, result] of results.entries()) {
-      if (result.kind !== 'lease') continue;
+      if (result.kind !== 'lease' || result.lease.key === TENANCY_KEY) continue;
       const { key, owner, token, expiresAtMs } = result.lease;
       if (this.engine.time.nowMs() > expiresAtMs - ttlMs + RELEASE_WITHIN_MS) return;
       const object = results[at - 1];

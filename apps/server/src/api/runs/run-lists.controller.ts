@@ -1,7 +1,16 @@
 import { Controller, Inject } from '@nestjs/common';
 import { ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
-import { LIMITS, RUN_IDS, RUN_TYPES, type RunFilter } from '#contracts';
+import {
+  type ErrorExtras,
+  type GroupId,
+  LIMITS,
+  parseExactJson,
+  RUN_IDS,
+  RUN_TYPES,
+  type RunFilter,
+  StateError,
+} from '#contracts';
 import type { Engine } from '#replication';
 import { StoredRun } from '#state-machine';
 import { Authorizer } from '../../auth';
@@ -60,7 +69,10 @@ export class RunListsController {
     const patterns = this.authorizer.namespacesOf(access, ['GET']);
     const summary = await this.engine.pools.summary(patterns, readOptions(access, query));
     const maxRunningOf = (ns: string): number | undefined => this.engine.namespaces.settings(ns)?.maxRunning;
-    return summaryOf(summary, query.limit ?? LIMITS.pageRowsDefault, maxRunningOf);
+    this.authorizer.countFound(access, patterns, summary.namespaces);
+    const view = summaryOf(summary, query.limit ?? LIMITS.pageRowsDefault, maxRunningOf);
+    if (summary.failures.size > 0) throw incomplete(summary.failures, { summary: view });
+    return view;
   }
 
   private async listWithin(
@@ -97,9 +109,10 @@ export class RunListsController {
       if (query[field] !== undefined)
         throw invalidField(field, 'belongs to one namespace; name it instead of a pattern');
     if (query.order === 'id') throw invalidField('order', 'must be -commit_seq with a pattern');
-    const { objects, next } = await this.engine.pools.list(
+    const patterns = this.authorizer.namespacesOf(access, ['GET']);
+    const { objects, next, failures } = await this.engine.pools.list(
       {
-        patterns: this.authorizer.namespacesOf(access, ['GET']),
+        patterns,
         before: placeOf(query.cursor),
         limit: query.limit ?? LIMITS.pageRowsDefault,
         ...filter,
@@ -109,10 +122,29 @@ export class RunListsController {
     const runs = objects
       .flatMap((json) => StoredRun.parse(json) ?? [])
       .filter((run) => stillMatches(run, filter));
-    for (const { namespace: ns } of runs) access.otherNamespaces.push({ ns, operation: 'GET' });
-    if (next) reply.header('x-next-cursor', next.join('.'));
-    sendJsonOfGroups(reply, `[${runs.map((run) => runJson(run)).join(',')}]`);
+    this.authorizer.countFound(
+      access,
+      patterns,
+      runs.map(({ namespace }) => namespace),
+    );
+    const json = `[${runs.map((run) => runJson(run)).join(',')}]`;
+    const cursor = next?.join('.');
+    if (failures.size > 0)
+      throw incomplete(failures, { runs: parseExactJson(json) as object[], next_cursor: cursor });
+    if (cursor !== undefined) reply.header('x-next-cursor', cursor);
+    sendJsonOfGroups(reply, json);
   }
+}
+
+/** Programs take the status 200 for the runs of all namespaces, so a result that may lack some is part of an error. */
+function incomplete(failures: ReadonlyMap<GroupId, StateError>, found: ErrorExtras): StateError {
+  const groups = [...failures.keys()];
+  const { code, message, extras } = failures.values().next().value as StateError;
+  return new StateError(code, `The runs of group ${groups.join(', ')} are missing. ${message}`, {
+    ...extras,
+    unreachable_groups: groups,
+    ...found,
+  });
 }
 
 /** A cursor only selects where a page begins, so it needs no protection. */

@@ -11,9 +11,9 @@ import { pathParameter } from '../../http/identifiers';
 import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
 import { type Parameter, Route } from '../openapi';
-import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
+import { ALL_CONDITIONS, fenceOf, refuseConditions } from '../requests/conditions';
 import { idempotencyKeyOf } from '../requests/idempotency-key';
-import { IDEMPOTENCY_HEADERS, NoParameters, readOptions } from '../requests/parameters';
+import { FENCE_HEADERS, IDEMPOTENCY_HEADERS, NoParameters, readOptions } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
 import { sendJson } from '../responses/responses';
 import { type Done, EngineWrites } from '../writes/engine-writes';
@@ -76,8 +76,8 @@ export class RunsController {
     query: NoParameters,
     summary: 'Send a run to a thread',
     response: RunView,
-    headers: IDEMPOTENCY_HEADERS,
-    errors: SEND_ERRORS,
+    headers: [...FENCE_HEADERS, ...IDEMPOTENCY_HEADERS],
+    errors: [...SEND_ERRORS, 'fence_stale'],
   })
   async send(request: ApiRequest<SendRunDto>, reply: ApiReply): Promise<void> {
     const { body } = request;
@@ -92,6 +92,7 @@ export class RunsController {
       ifBusy: body.if_busy ?? 'queue',
       retentionSeconds: body.retention_seconds ?? LIMITS.runRetentionSecondsDefault,
       retryOf: body.retry_of ?? undefined,
+      fence: fenceOf(request.headers),
     } as const;
     sendRun(request, reply, await this.commit(request, reply, action));
   }
@@ -258,7 +259,11 @@ export class RunsController {
   /** Repeats the command while it has reached its limit of work. */
   private async commit(request: ApiRequest, reply: ApiReply, action: RunAction): Promise<Done> {
     const { access, headers, params, body } = request;
-    refuseConditions(headers, ALL_CONDITIONS, 'does not apply to runs');
+    refuseConditions(
+      headers,
+      action.type === 'send' ? ['if-match', 'if-none-match'] : ALL_CONDITIONS,
+      'does not apply to runs',
+    );
     const requested = (): Buffer => Buffer.from(stringifyExactJson([action.type, params, body]));
     const idempotency = idempotencyKeyOf(headers, requested);
     const command = {

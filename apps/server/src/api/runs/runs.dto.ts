@@ -145,3 +145,9 @@ export class EventsParameters {
   })
   after?: string;
 }
+
+export const AGENTS = rule({ type: [String], minItems: 1, maxItems: LIMITS.claimAgents }, (value) => {
+  const hasLength = Array.isArray(value) && value.length >= 1 && value.length <= LIMITS.claimAgents;
+  if (hasLength && value.every((agent) => agent === null || RUN_NAME(agent) === undefined)) return undefined;
+  return `must be a list of 1 to ${LIMITS.claimAgents} names of agents, or null for the runs without one`;
+});

@@ -4,6 +4,7 @@ import { ClaimsModule } from '../claims/claims.module';
 import { WritesModule } from '../writes/writes.module';
 import { LiveRuns } from './live-runs';
 import { NewsController } from './news.controller';
+import { PermitsController } from './permits.controller';
 import { RetryPlans } from './retry-plans';
 import { RunListsController } from './run-lists.controller';
 import { RunReads } from './run-reads';
@@ -12,7 +13,7 @@ import { WorkersController } from './workers.controller';
 
 @Module({
   imports: [AuthModule, ClaimsModule, WritesModule],
-  controllers: [RunsController, RunListsController, WorkersController, NewsController],
+  controllers: [RunsController, RunListsController, WorkersController, NewsController, PermitsController],
   providers: [RetryPlans, LiveRuns, RunReads],
 })
 export class RunsModule {}

@@ -6,6 +6,7 @@ import {
   type CallResult,
   type ClaimFilter,
   type CommitSeq,
+  type Fence,
   type Lease,
   LIMITS,
   RUN_IDS,
@@ -13,6 +14,7 @@ import {
   type RunReport,
   StateError,
   stringifyExactJson,
+  TENANCY_KEY,
 } from '#contracts';
 import type { Caller, PoolClaimed } from '#replication';
 import { StoredRun } from '#state-machine';
@@ -25,7 +27,7 @@ import { ClaimsService } from '../claims/claims.service';
 import { LeaseView } from '../leases/leases.controller';
 import { Route } from '../openapi';
 import { ALL_CONDITIONS, refuseConditions } from '../requests/conditions';
-import { OptionalField, rule, TEXT, wholeNumber } from '../requests/fields';
+import { OptionalField, TEXT, wholeNumber } from '../requests/fields';
 import { IDEMPOTENCY_HEADERS, NoParameters } from '../requests/parameters';
 import { provenanceOf } from '../requests/provenance';
 import { leaseJson, rejection, sendDeleted, sendJson, sendJsonOfGroups } from '../responses/responses';
@@ -35,7 +37,7 @@ import { PREFER_PACKED_HEADER, prefersPacked } from './packed-output';
 import { LEVELS_AROUND_DATA, readReport, ReportsDto } from './reports.dto';
 import { JOURNAL_START, journalJson, RunReads } from './run-reads';
 import { runJson, RunView } from './run.view';
-import { millisecondsOf, RUN_NAME, type Seconds, TIMEOUT } from './runs.dto';
+import { AGENTS, millisecondsOf, RUN_NAME, type Seconds, TIMEOUT } from './runs.dto';
 import { RUN_PATH, runIdOf } from './runs.controller';
 
 const READY = { prefix: RUN_IDS.queue, typePrefix: RUN_TYPES.queue, tags: { state: 'ready' } };
@@ -60,12 +62,6 @@ const SUSPECTS_HEADER = {
   description: '0 or 1: the number of runs that the worker takes although they may have killed other workers',
   example: '1',
 };
-
-const AGENTS = rule({ type: [String], minItems: 1, maxItems: LIMITS.claimAgents }, (value) => {
-  const hasLength = Array.isArray(value) && value.length >= 1 && value.length <= LIMITS.claimAgents;
-  if (hasLength && value.every((agent) => agent === null || RUN_NAME(agent) === undefined)) return undefined;
-  return `must be a list of 1 to ${LIMITS.claimAgents} names of agents, or null for the runs without one`;
-});
 
 class ClaimRunsDto extends PickType(ClaimDto, ['owner', 'ttl', 'limit', 'wait_seconds']) {
   @OptionalField(wholeNumber(1), {
@@ -159,6 +155,14 @@ class ClaimedRunView extends JournalView {
 
   @ApiProperty({ type: LeaseView, description: 'The lease of the thread' })
   lease!: LeaseView;
+
+  @ApiProperty({
+    type: Object,
+    required: false,
+    example: { key: TENANCY_KEY, token: 12 },
+    description: 'A fence for writes, which holds until the namespace is removed or rewound',
+  })
+  tenancy?: Fence;
 }
 
 class ReportedView {
@@ -178,6 +182,13 @@ class ReportedView {
     description: 'The run stays idle, because its namespace has reached max_running',
   })
   held_back?: true;
+}
+
+interface Claimed {
+  readonly run: StoredRun;
+  readonly seq: CommitSeq;
+  readonly lease: Lease;
+  readonly tenancy: Fence | undefined;
 }
 
 /** The routes of workers; see docs/reference/run-workers.md. */
@@ -218,10 +229,15 @@ export class WorkersController {
       listener: listenerOf(request),
       takesSuspect: takesSuspect(request),
       agents: body.agents ?? undefined,
+      permit: access.capability?.token.permit?.name,
     };
     const filter = runs.agent === undefined ? READY : readyFor(runs.agent);
     if (access.pattern)
-      return this.sendPoolClaim(request, reply, await this.claims.takeAcross(request, { filter, runs }));
+      return this.sendPoolClaim(
+        request,
+        reply,
+        await this.claims.takeAcross(request, reply, { filter, runs }),
+      );
     requireOperation(access, 'PUT');
     const done = await this.claims.take(request, reply, { filter, isFair: true, runs });
     if (!done) return;
@@ -344,7 +360,7 @@ export class WorkersController {
         if (!run || next?.kind !== 'lease') continue;
         const json = await this.claimedJson(
           { ns: run.namespace, subject: access.subject },
-          { run, seq: commitSeq, lease: next.lease },
+          { run, seq: commitSeq, lease: next.lease, tenancy: tenancyIn(results) },
           characters < LIMITS.pageBytes,
           prefersPacked(headers),
         );
@@ -356,7 +372,7 @@ export class WorkersController {
 
   private async claimedJson(
     caller: Caller,
-    { run, seq, lease }: { readonly run: StoredRun; readonly seq: CommitSeq; readonly lease: Lease },
+    { run, seq, lease, tenancy }: Claimed,
     hasRoom: boolean,
     mayPack: boolean,
   ): Promise<string> {
@@ -372,8 +388,16 @@ export class WorkersController {
     const isListening = run.listener !== undefined && run.stay?.token === lease.token;
     const listener = isListening ? `"listener":${JSON.stringify(run.listener)},` : '';
     const suspect = run.value('suspect') === true ? '"suspect":true,' : '';
-    return `{"run":${runJson(run)},${listener}${suspect}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
+    const fence = tenancy ? `"tenancy":${JSON.stringify(tenancy)},` : '';
+    return `{"run":${runJson(run)},${listener}${suspect}${fence}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
   }
+}
+
+function tenancyIn(results: Done['results']): Fence | undefined {
+  const last = results.at(-1);
+  return last?.kind === 'lease' && last.lease.key === TENANCY_KEY
+    ? { key: TENANCY_KEY, token: last.lease.token }
+    : undefined;
 }
 
 function listenerOf({ headers }: ApiRequest): string | undefined {

@@ -36,8 +36,7 @@ export class RewindController {
   async rewind(request: HttpRequest<RewindDto>, reply: FastifyReply): Promise<void> {
     const { access, body, headers } = request;
     const { ns } = access;
-    for (const operation of ['GET', 'DELETE'] as const)
-      this.authorizer.authorizeNamespace(ns, { ...access, operation });
+    this.authorizer.requireOperations(access, ['GET', 'DELETE']);
     this.authorizer.authorizeRunsWrite(access);
     refuseConditions(headers, ALL_CONDITIONS, 'does not apply to a rewind');
     const at = momentOf(body);

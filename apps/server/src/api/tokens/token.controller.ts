@@ -2,11 +2,12 @@ import { Controller } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
 import { ADMIN_NAMESPACE } from '#contracts';
-import { grantJson, OPERATIONS, sealed, splitToken } from '#tokens';
-import { AccessStore, bearerToken } from '../../auth';
+import { grantJson, OPERATIONS } from '#tokens';
+import { AccessStore } from '../../auth';
 import type { HttpRequest } from '../../pipeline';
 import { Route } from '../openapi';
 import { GrantView } from '../roles/roles.controller';
+import { derivableToken } from './derivable-token';
 
 /** The current permissions of a token. An open server returns only `roles` and `grants`. */
 class TokenView {
@@ -67,9 +68,6 @@ export class TokenController {
   })
   async seal(request: HttpRequest, reply: FastifyReply): Promise<SealedView> {
     reply.header('cache-control', 'no-store');
-    const token = bearerToken(request.raw) ?? '';
-    const verified = request.access.capability?.token;
-    if (verified?.issuer === undefined || verified.ancestors.length > 0) return { token };
-    return { token: sealed(splitToken(token), await this.store.ensureSealingSecret()) };
+    return { token: await derivableToken(request, this.store) };
   }
 }
