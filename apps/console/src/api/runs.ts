@@ -1,5 +1,5 @@
 // The lists and the summary of runs across namespaces; see docs/reference/pools.md.
-import type { Client, Page, Run } from '#client';
+import { ApiError, type Client, type Page, type Run } from '#client';
 import { listing, pathOf } from './reads';
 
 /** The server's limit for a page, and for the items of a summary. */
@@ -67,7 +67,29 @@ export async function listRuns(
   return { items, nextCursor: cursor };
 }
 
-export async function summarizeRuns(client: Client, pattern: string): Promise<RunSummary> {
+/** A result that lacks the runs of unavailable groups has the error that names those. */
+export type Available<Result> = Result & { readonly problem?: ApiError };
+
+/** Like {@link listRuns}, but during an outage it resolves with one page of the available groups. */
+export function listAvailableRuns(...args: Parameters<typeof listRuns>): Promise<Available<Page<ListedRun>>> {
+  return listRuns(...args).catch((error: unknown) => ({
+    items: partOf<ListedRun[]>(error, 'runs'),
+    nextCursor: (error as ApiError).problem['next_cursor'] as string | undefined,
+    problem: error as ApiError,
+  }));
+}
+
+export async function summarizeRuns(client: Client, pattern: string): Promise<Available<RunSummary>> {
   const path = `${pathOf(pattern, 'runs-summary')}?limit=${MOST_ROWS}`;
-  return (await client.request('GET', path)).json as RunSummary;
+  try {
+    return (await client.request('GET', path)).json as RunSummary;
+  } catch (error) {
+    return { ...partOf<RunSummary>(error, 'summary'), problem: error as ApiError };
+  }
+}
+
+/** Throws an error that has no such result. */
+function partOf<Part>(error: unknown, field: 'runs' | 'summary'): Part {
+  if (error instanceof ApiError && field in error.problem) return error.problem[field] as Part;
+  throw error;
 }

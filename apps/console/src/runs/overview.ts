@@ -1,7 +1,7 @@
 // The counts, backlogs and failures of a pattern. They take two requests, however many namespaces match.
 import { useEffect, useEffectEvent, useMemo, useRef } from 'react';
 import { LIVE, useRead } from '../api/reads';
-import { type AgentRuns, listRuns, MOST_ROWS, summarizeRuns } from '../api/runs';
+import { type AgentRuns, listAvailableRuns, MOST_ROWS, summarizeRuns } from '../api/runs';
 import { type Cause, causesOf, type OpenSummary, withOpenFailures } from './failures';
 
 export const REFRESH_MS = 3_000;
@@ -32,7 +32,7 @@ export function useOverview(pattern: string, pages = 1): OverviewRead {
   const failed = summary.data?.counts.failed;
   const failures = useRead(
     [LIVE, 'failures', pattern, pages],
-    (client) => listRuns(client, pattern, { status: 'failed', limit: MOST_ROWS }, pages),
+    (client) => listAvailableRuns(client, pattern, { status: 'failed', limit: MOST_ROWS }, pages),
     { everyMs: FAILURES_MS, enabled: Boolean(failed) },
   );
   const failedAtRead = useRef<number>(undefined);
@@ -48,6 +48,6 @@ export function useOverview(pattern: string, pages = 1): OverviewRead {
     () => summary.data && page && { causes, ...withOpenFailures(summary.data, page) },
     [summary.data, page, causes],
   );
-  const error = summary.error ?? (failed ? failures.error : null);
+  const error = summary.error ?? summary.data?.problem ?? (failed ? failures.error : null);
   return { data, error, isLoading: !data && !error };
 }

@@ -17,6 +17,8 @@ export function PatternState({ pattern, read: { error, isLoading } }: Props): Re
 }
 
 function explanationOf({ code, problem }: ApiError, pattern: string): string | undefined {
+  if ('unreachable_groups' in problem)
+    return `A group that stores runs of ${pattern} is unavailable, so its runs are missing. The page keeps trying.`;
   switch (code) {
     case 'namespace_denied':
       return `The token can’t read the runs of ${pattern}. Change the filter, or sign in with a token that has GET for it.`;

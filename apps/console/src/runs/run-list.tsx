@@ -2,7 +2,7 @@
 import { PlayIcon, XIcon } from '@primer/octicons-react';
 import { type ReactNode, useEffect, useRef, useState } from 'react';
 import { LIVE, useRead } from '../api/reads';
-import { keyOfRun, type ListedRun, listRuns } from '../api/runs';
+import { keyOfRun, type ListedRun, listAvailableRuns } from '../api/runs';
 import { STATUSES } from '../conversations/runs/stored-run';
 import { hrefOf, navigate, useRoute } from '../shell/route';
 import { IconButton, Pager, usePagesOf, usePaging } from '../widgets/controls';
@@ -46,7 +46,7 @@ function Filtered({ pattern, overview, hasProblem, onRetry }: Props): ReactNode 
     (client) => {
       const ms = PERIODS.get(period ?? '')?.ms;
       const since = ms === undefined ? undefined : new Date(Date.now() - ms).toISOString();
-      return listRuns(client, pattern, { status, agent, since, cursor, limit: ROWS });
+      return listAvailableRuns(client, pattern, { status, agent, since, cursor, limit: ROWS });
     },
     { everyMs: REFRESH_MS },
   );
@@ -55,7 +55,12 @@ function Filtered({ pattern, overview, hasProblem, onRetry }: Props): ReactNode 
   const agents = [route, ...(overview?.agents ?? []), ...items].flatMap((one) => one.agent ?? []);
   return (
     <Selectable runs={items} onRetry={onRetry} filters={<Filters agents={[...new Set(agents)].sort()} />}>
-      {!hasProblem && <PatternState pattern={pattern} read={read} />}
+      {!hasProblem && (
+        <PatternState
+          pattern={pattern}
+          read={{ error: read.error ?? read.data?.problem ?? null, isLoading: read.isLoading }}
+        />
+      )}
       {read.isSuccess && items.length === 0 && (
         <Empty icon={PlayIcon} title={nextCursor ? 'No run on this page matches' : 'No run matches'}>
           {!pattern.endsWith('*') && <p>For all namespaces that begin with this name, add * to it.</p>}
