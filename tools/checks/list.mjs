@@ -146,6 +146,7 @@ export const CHECKS = [
   { name: 'faults/restores', set: 'all', seconds: 330, ...tests('e2e/slow/restore-(crash|watch).e2e.ts') },
   { name: 'faults/cluster', set: 'all', seconds: 330, ...tests('e2e/slow/cluster-(disks|leader|quorum|stalls).e2e.ts') },
   { name: 'faults/clients', set: 'all', seconds: 330, ...tests('e2e/slow/(stream-clients|watch-faults|work).e2e.ts'), needs: ['nats-server', 'python'] },
+  { name: 'faults/workers', set: 'all', seconds: 240, ...tests('e2e/slow/many-workers.e2e.ts') },
   { name: 'simulations/long', set: 'all', seconds: 200, ...tests('libs/testkit/src/simulator/(regional-simulation|distant-watches|home-regions|lease-reads).spec.ts') },
   { name: 'upgrade', set: 'all', seconds: 160, ...tests('e2e/release/rolling-upgrade.e2e.ts'), needs: ['git', 'python'] },
   { name: 'docs', set: 'all', seconds: 370, ...tests('tools/docs/.*.e2e.ts'), needs: ['curl', 'nats-server', 'openssl', 'python'] },

@@ -2,8 +2,11 @@ import { createInterface } from 'node:readline';
 import { cleanVariables } from './environment';
 import { runProgram } from './program';
 
-// Data, snapshots and keys must only be readable by the current user. The packages of a project are not private.
-if (process.argv[2] !== 'add') process.umask(0o077);
+const runsWorkers = process.argv[2] === 'workers';
+
+// Data, snapshots and keys must only be readable by the current user. The packages of a project and the files of
+// its workers are not private.
+if (process.argv[2] !== 'add' && !runsWorkers) process.umask(0o077);
 cleanVariables(process.env);
 
 function ask(question: string): Promise<string> {
@@ -20,8 +23,10 @@ function ask(question: string): Promise<string> {
 // The reader may close the pipe early, as `head` does.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') throw error;
-  process.exit(0);
+  if (!runsWorkers) process.exit(0);
 });
+// The runs of workers must not end with the reader of their log.
+if (runsWorkers) process.stderr.on('error', () => undefined);
 
 // Sets the exit code instead of calling `process.exit`, so that all output is written. `serve` keeps the process
 // alive until the server has closed everything.

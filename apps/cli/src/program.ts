@@ -32,6 +32,7 @@ import { tokenCommand } from './token/token-command';
 import { exportCommand } from './transfer/export-command';
 import { importCommand } from './transfer/import-command';
 import { walCommand } from './wal/wal-command';
+import { workersCommand } from './workers/workers-command';
 
 const EXAMPLES = `
 Examples:
@@ -70,6 +71,7 @@ const COMMANDS = [
   leaseCommand,
   streamsCommand,
   runsCommand,
+  workersCommand,
   exportCommand,
   importCommand,
   mcpCommand,
