@@ -312,3 +312,26 @@ def test_warnings_name_the_pattern_or_the_namespace(kind, url, client, prefix, c
         f"worker of '{prefix}*': a claim has failed, so runs may stay queued; retrying: Group 2 is unavailable.",
         *(f"run '{id}' in '{prefix}a': attempt 1 failed" for id in "12"),
     ]
+
+
+def test_a_send_needs_its_lease_and_the_tenancy_outlasts_the_run(client, prefix):
+    runs, contexts, stop = client.runs(prefix + "a"), [], threading.Event()
+
+    def handle(run):
+        contexts.append(run)
+        runs.send("next", None, agent="none", lease=run.lease)
+
+    worker = threading.Thread(target=client.runs(prefix + "*").serve, args=[handle], kwargs={"stop": stop})
+    worker.start()
+    try:
+        assert runs.wait(runs.send("thread", None).id, timeout_seconds=DEADLINE).status == "done"
+    finally:
+        stop.set()
+        worker.join()
+    [run] = contexts
+    with pytest.raises(agentstate.LeaseLostError):
+        runs.send("next", None, lease=run.lease)
+    runs.send("next", None, lease=run.tenancy)
+    client.remove_namespace(prefix + "a", wait=True)
+    with pytest.raises(agentstate.FenceStaleError):
+        runs.send("next", None, lease=run.tenancy)

@@ -501,12 +501,16 @@ def _write_headers(options: WriteOptions) -> dict[str, str]:
         lease = options["lease"]
         if lease is None:
             raise missing("lease")
-        # If the lease is already known to be lost, no request is sent.
-        check = getattr(lease, "raise_if_lost", None)
-        if check is not None:
-            check()
-        headers.update(fence_headers(lease))
+        headers.update(held_fence_headers(lease))
     return headers
+
+
+def held_fence_headers(lease: Fence | None) -> dict[str, str]:
+    """Like ``fence_headers``, but raises if the lease is already known to be lost, so that no request is sent."""
+    check = getattr(lease, "raise_if_lost", None)
+    if check is not None:
+        check()
+    return fence_headers(lease)
 
 
 def fence_headers(lease: Fence | None) -> dict[str, str]:

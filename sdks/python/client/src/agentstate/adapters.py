@@ -31,7 +31,7 @@ from .models import Deletion, Filter
 from .options import Fence
 from .runs._attempt.calls.tries import checked_policy
 from .runs._fallbacks.default_executor import exempt_waiting_threads
-from .runs.context import current_run
+from .runs.context import AsyncRunContext, RunContext, current_run
 
 __all__ = [
     "AsyncWaiter",
@@ -94,16 +94,18 @@ class Writer:
         call = _calls.minimal_batch(self._ns, content, {} if lease is None else {"lease": lease})
         return (await self._write(id, call)).commit_seq
 
-    async def delete_matching(self, filter: Filter) -> Deletion:
+    async def delete_matching(self, filter: Filter, lease: Fence | None = None) -> Deletion:
         """Like ``Namespace.delete_matching``."""
-        return await self._write(filter.get("prefix", ""), _calls.delete_matching(self._ns, filter, {}))
+        call = _calls.delete_matching(self._ns, filter, {} if lease is None else {"lease": lease})
+        return await self._write(filter.get("prefix", ""), call)
 
-    async def end_runs(self, thread: str) -> str | None:
+    async def end_runs(self, thread: str, run: RunContext | AsyncRunContext | None = None) -> str | None:
         """Ends the runs of a thread before its deletion, because their worker would write it again.
 
         Returns the option ``runs_of`` for its erasure. A handler that deletes its own thread keeps running.
+        ``run`` is that of a bound store. Default: the current run.
         """
-        if (own := current_run()) and (own.namespace, own.thread) == (self._ns, thread):
+        if (own := run or current_run()) and (own.namespace, own.thread) == (self._ns, thread):
             return None
         terminate: Any = self._client.runs(self._ns).terminate
         try:

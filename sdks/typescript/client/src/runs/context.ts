@@ -1,4 +1,5 @@
 // The context that a handler gets for its run.
+import type { Fence } from '../lease/fence.js';
 import type { Lease } from '../lease/lease.js';
 import type { OutputEvent, RunAnswer } from './run.js';
 
@@ -108,6 +109,11 @@ export interface RunContext<Input = unknown> {
    * the claim, so a read with it as `minSeq` includes the writes of all earlier attempts.
    */
   readonly lease: Lease;
+  /**
+   * A fence that holds until the namespace is removed or rewound. Pass it as `lease` to writes after the run. It is
+   * `undefined` until all nodes of the cluster have a version above 0.4.0.
+   */
+  readonly tenancy?: Fence | undefined;
   /** Aborted if the run is stopped, the attempt is closed, or the lease is lost. Pass it on, for example to `fetch`. */
   readonly signal: AbortSignal;
   /** Whether a client has stopped the run. The handler then has 3 seconds to save its work. */

@@ -1,5 +1,7 @@
 import { ConfigurationError, MAX_SECONDS, WaitTimeoutError } from '../errors.js';
 import { randomId } from '../ids.js';
+import { type Fence, fenceHeaders } from '../lease/fence.js';
+import { Lease } from '../lease/lease.js';
 import type { ClientParts, Namespace } from '../namespace.js';
 import { Pages } from '../pages.js';
 import type { CallOptions } from '../request-options.js';
@@ -35,6 +37,8 @@ export interface SendOptions extends ChildOptions {
    * `interrupt` stops them first.
    */
   readonly ifBusy?: 'queue' | 'reject' | 'interrupt' | undefined;
+  /** The run is only stored while this lease of the same namespace is held, such as `run.lease`. */
+  readonly lease?: Fence | undefined;
   /** The id of a finished run. The functions of `once` get the same idempotency keys as in that run. */
   readonly retryOf?: string | undefined;
 }
@@ -135,6 +139,7 @@ export class Runs<Input = unknown, Output = unknown> {
     {
       id = randomId(),
       ifBusy = 'queue',
+      lease,
       retryOf,
       agent,
       metadata,
@@ -159,7 +164,12 @@ export class Runs<Input = unknown, Output = unknown> {
       delay_seconds: checkedDelay('delaySeconds', delaySeconds),
       timeout_seconds: checkedSeconds('timeoutSeconds', timeoutSeconds, 0.001),
     };
-    const run = await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () => single.send(body));
+    // If the lease is already known to be lost, no request is sent.
+    if (lease instanceof Lease) lease.signal.throwIfAborted();
+    const fence = lease ? fenceHeaders(lease) : {};
+    const run = await this.client.order.run(`\n${this.ns.name}\nruns\n${thread}`, () =>
+      single.send(body, fence),
+    );
     if (this.lastSent.size >= REMEMBERED_RUNS) this.lastSent.clear();
     this.lastSent.set(id, { id, agent: run.agent, status: 'queued', sentMs: performance.now() });
     return this.runOf(run);

@@ -100,7 +100,7 @@ export class SessionLogs {
 
   /** Calls {@link endRuns} for the thread of a session. */
   endRuns(thread: string): Promise<string | undefined> {
-    return endRuns(this.client, this.objects.namespace.name, thread);
+    return endRuns(this.client, this.objects.namespace.name, thread, this.objects.run);
   }
 
   /** Deletes a log. */

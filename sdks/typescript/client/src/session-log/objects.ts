@@ -1,11 +1,12 @@
 // The requests of a session log.
 import type { Client } from '../client.js';
-import { AgentStateError } from '../errors.js';
+import { AgentStateError, FenceStaleError, LeaseLostError } from '../errors.js';
 import { type Fence, fenceHeaders } from '../lease/fence.js';
 import type { Namespace } from '../namespace.js';
 import type { BatchCondition, BatchOperation, Deletion, Query, StoredObject } from '../objects.js';
 import type { ReadOptions } from '../request-options.js';
-import { currentRun } from '../runs/context.js';
+import { currentRun, type RunContext } from '../runs/context.js';
+import { attempts, type RunFence } from '../runs/tenancy.js';
 import { UnsettledWrites } from './unsettled-writes.js';
 
 /** Reads must include the writes of other workers, even if the client prefers the nearest replica. */
@@ -16,7 +17,7 @@ export const MAX_RESULTS = 1_000;
 export class Objects {
   readonly namespace: Namespace;
   readonly unsettled: UnsettledWrites;
-  private lease: Fence | undefined;
+  private lease: RunFence | undefined;
 
   constructor(
     private readonly client: Client,
@@ -25,6 +26,11 @@ export class Objects {
   ) {
     this.namespace = client.namespace(name);
     this.unsettled = new UnsettledWrites(client, name);
+  }
+
+  /** The run of a bound store. */
+  get run(): RunContext | undefined {
+    return this.lease?.run;
   }
 
   /** Returns a view whose writes need this lease, instead of that of the current run. */
@@ -60,11 +66,37 @@ export class Objects {
     const { name } = this.namespace;
     const run = currentRun();
     const lease = this.lease ?? (run?.namespace === name ? run.lease : undefined);
-    const fence = lease && fenceHeaders(lease);
-    const result = await this.unsettled.send<Result>(route, id, body, { 'x-actor': this.author, ...fence });
+    const result = await fenced(lease, (fence) =>
+      this.unsettled.send<Result>(route, id, body, {
+        'x-actor': this.author,
+        ...(fence && fenceHeaders(fence)),
+      }),
+    );
     if (client.position(name) !== undefined) client.saw(name, result.commit_seq);
     return result;
   }
+}
+
+/**
+ * A run's write needs the lease until the handler has ended that run, and then only the tenancy. With the tenancy alone, a
+ * worker that has lost its run could still append to a session, or restore an erased one.
+ */
+async function fenced<Result>(
+  fence: RunFence | undefined,
+  write: (fence: Fence | undefined) => Promise<Result>,
+): Promise<Result> {
+  const { finished } = attempts();
+  const lease = fence?.run?.lease;
+  if (lease && !finished.has(lease)) {
+    try {
+      return await write(lease);
+    } catch (error) {
+      const isRefused = error instanceof FenceStaleError || error instanceof LeaseLostError;
+      // The end of the run may have overtaken the write.
+      if (!isRefused || !finished.has(lease)) throw error;
+    }
+  }
+  return write(fence);
 }
 
 /** Returns the members of an operation that requires this version of an object, or its absence. */

@@ -1,6 +1,7 @@
 """Binds an adapter's store to the namespace of a run, so that one store can serve all tenants of a pool.
 
 The context never selects the tenant, because a queue that runs share can call a job in the context of another run.
+It only decides whether a store that is not bound by ``for_run`` is refused, and which run fences its writes.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from weakref import WeakKeyDictionary
 
 from ..errors import ConfigurationError, RunFailed
 from ..options import Fence
+from ..runs._tenancy import fence_of, is_in_progress, pool_run_in, tenancy_of
 from ..runs.context import AsyncRunContext, RunContext, current_run
 
 State = TypeVar("State")
@@ -36,8 +38,8 @@ class NamespaceScope(Generic[State]):
     ) -> None:
         """``subject`` names the store in errors. ``shared`` lets all tenants of a pool use a fixed namespace.
 
-        ``fenced`` returns a state whose writes need the lease of a run. A handler then can't write to a tenant that
-        was removed while it worked.
+        ``fenced`` returns a state whose writes need a fence of a run. A handler then can't write to a tenant that
+        was removed or rewound while it worked.
         """
         self._name = name
         self._create = create
@@ -45,6 +47,11 @@ class NamespaceScope(Generic[State]):
         self._subject = subject
         self._is_shared = shared
         self._is_bound = False
+        self.bound_run: RunContext | AsyncRunContext | None = None
+        """The run that ``for_run`` has bound it to."""
+        self._is_injected = False
+        self._creator = pool_run_in(name)
+        """A run of this namespace that was in progress at the creation, as with ``namespace=run.namespace``."""
         # Also for a pattern, so that invalid options are refused at once.
         self._state = create(name)
         self._by_run = WeakKeyDictionary[object, State]()
@@ -66,27 +73,38 @@ class NamespaceScope(Generic[State]):
                 "in a run, use the result of its method for_run(run); "
                 f"outside a run, create one with a tenant's namespace, such as namespace={self._name[:-1] + 'acme'!r}"
             )
-        if not self._is_bound and (run := current_run()):
-            self._refuse_other_tenant(run)
-        return self._state
+        if self._is_injected:
+            self._refuse_kept_store()
+        fence = None if self._is_bound or self._is_shared else self._fence_without_binding()
+        return self._fenced(self._state, fence) if fence else self._state
 
     def for_run(self: Scope, run: RunContext | AsyncRunContext) -> Scope:
-        """Returns the scope of the run's namespace, or this one if it has no pattern.
+        """Returns the scope of the run's namespace, or this one if its namespace is not that of a pool's tenant.
 
         Raises ``RunFailed`` if the run is outside the pattern, or would share the namespace with other tenants.
         """
-        if not self.is_pattern:
+        if self.is_pattern:
+            state = self._state_for(run)
+        else:
             self._refuse_other_tenant(run)
+            if self._is_shared or not run.pattern or not tenancy_of(run):
+                return self
+            state = self._state
+        scope = self.bound_to(run.namespace, self._fenced(state, fence_of(run)))
+        scope.bound_run = run
+        scope._is_injected = False
+        return scope
+
+    def injected(self: Scope) -> Scope:
+        """Returns this bound scope for a store that a framework passes to the application, which may keep it.
+
+        After its run, the result is refused in the runs of other tenants.
+        """
+        if self.bound_run is None:
             return self
-        if not run.namespace.startswith(self._name[:-1]):
-            raise RunFailed(
-                f"the {self._subject} has the pattern {self._name!r}, but the run is in {run.namespace!r}; "
-                "use a pattern that matches all runs of the worker"
-            )
-        state = self._by_run.get(run)
-        if state is None:
-            state = self._by_run.setdefault(run, self._create(run.namespace))
-        return self.bound_to(run.namespace, self._fenced(state, run.lease))
+        scope = copy.copy(self)
+        scope._is_injected = True
+        return scope
 
     def bound_to(self: Scope, namespace: str, state: Any) -> Scope:
         """Returns a scope that has this state in any context."""
@@ -95,6 +113,37 @@ class NamespaceScope(Generic[State]):
         scope._state = state
         scope._is_bound = True
         return scope
+
+    def _state_for(self, run: RunContext | AsyncRunContext) -> State:
+        if not run.namespace.startswith(self._name[:-1]):
+            raise RunFailed(
+                f"the {self._subject} has the pattern {self._name!r}, but the run is in {run.namespace!r}; "
+                "use a pattern that matches all runs of the worker"
+            )
+        state = self._by_run.get(run)
+        return self._by_run.setdefault(run, self._create(run.namespace)) if state is None else state
+
+    def _fence_without_binding(self) -> Fence | None:
+        """An application may keep a store for each tenant, so the run that has created it fences no later run."""
+        run = current_run()
+        is_own = run is not None and run.namespace == self._name
+        creator = self._creator if self._creator and is_in_progress(self._creator) else None
+        if is_own and (creator is None or is_in_progress(run)):
+            return fence_of(run) if run.pattern and tenancy_of(run) else None
+        # A queue or a thread has replaced the context. The lease could be that of another thread of the tenant.
+        user = creator or (self._creator and pool_run_in(self._name))
+        if run and not user:
+            self._refuse_other_tenant(run)
+        return tenancy_of(user)
+
+    def _refuse_kept_store(self) -> None:
+        run = current_run()
+        if run and run.namespace != self._name and self.bound_run and not is_in_progress(self.bound_run):
+            raise RunFailed(
+                f"the {self._subject} belongs to a run in {self._name!r} that has ended, "
+                f"but this run is in {run.namespace!r}; get the {self._subject} again in each run, "
+                "and create the objects that keep it, such as a memory manager, within the run"
+            )
 
     def _refuse_other_tenant(self, run: RunContext | AsyncRunContext) -> None:
         # A worker of one namespace has only one tenant, so it can use any other.
@@ -112,7 +161,9 @@ class ScopedStore:
     _tenants: NamespaceScope[Any]
 
     def for_run(self: Store, run: RunContext | AsyncRunContext) -> Store:
-        """Returns this store for a run. With a pattern, the result uses the run's namespace, in any thread or task.
+        """Returns this store for a run. In a pool, the result uses the run's namespace, in any thread or task.
+
+        Its writes are refused once that namespace was removed or rewound.
 
         Raises ``RunFailed`` if the run is outside the pattern, or would share a namespace with other tenants.
         """

@@ -16,7 +16,7 @@ from .._concurrency.runtimes import complete
 from .._concurrency.write_order import turn_of
 from .._transport import AsyncTransport, Transport
 from ..errors import MAX_SECONDS, ConfigurationError
-from ..options import ChildOptions, ServeOptions
+from ..options import ChildOptions, Fence, ServeOptions
 from ._protocol.routes import Routes, needs_namespace
 from ._run import Run, RunEvent, RunStatus, checked_name, child_fields, seconds_from_now
 from ._worker.worker import Worker
@@ -49,6 +49,7 @@ class _Runs:
         if_busy: _IfBusy,
         retry_of: str | None,
         delay: float | timedelta | None,
+        lease: Fence | None,
         options: ChildOptions,
     ) -> Run:
         if if_busy not in get_args(_IfBusy):
@@ -63,7 +64,7 @@ class _Runs:
             "delay_seconds": seconds_from_now("delay_seconds", delay),
             **child_fields(options),
         }
-        return await self._routes.send(fields)
+        return await self._routes.send(fields, lease)
 
 
 class AsyncRuns(_Runs):
@@ -81,17 +82,19 @@ class AsyncRuns(_Runs):
         if_busy: _IfBusy = "queue",
         retry_of: str | None = None,
         delay_seconds: float | timedelta | None = None,
+        lease: Fence | None = None,
         **options: Unpack[ChildOptions],
     ) -> Run:
         """Stores a run, and returns it. An ``id`` that was sent before returns that run.
 
         If the thread has unfinished runs, ``queue`` waits behind them, ``reject`` raises ``ThreadBusyError``, and
         ``interrupt`` stops them first. ``retry_of`` names a finished run, whose idempotency keys this one gets. With
-        ``delay_seconds``, the run joins the order of its thread after that time.
+        ``delay_seconds``, the run joins the order of its thread after that time. With ``lease``, such as
+        ``run.lease``, the run is only stored while that lease of the same namespace is held.
         """
         with turn_of((self._routes.transport, self._routes.ns.name, "runs"), [{"id": thread}]) as turn:
             await turn.wait()
-            return await self._send(thread, input, id, if_busy, retry_of, delay_seconds, options)
+            return await self._send(thread, input, id, if_busy, retry_of, delay_seconds, lease, options)
 
     async def get(self, id: str) -> Run:
         """Returns a run."""
@@ -183,10 +186,11 @@ class Runs(_Runs):
         if_busy: _IfBusy = "queue",
         retry_of: str | None = None,
         delay_seconds: float | timedelta | None = None,
+        lease: Fence | None = None,
         **options: Unpack[ChildOptions],
     ) -> Run:
         """Like ``AsyncRuns.send``."""
-        return complete(self._send(thread, input, id, if_busy, retry_of, delay_seconds, options))
+        return complete(self._send(thread, input, id, if_busy, retry_of, delay_seconds, lease, options))
 
     def get(self, id: str) -> Run:
         """Returns a run."""

@@ -15,7 +15,7 @@ from .._concurrency.per_loop import has_running_loop
 from .._concurrency.runtimes import complete
 from ..errors import ConfigurationError, RunInterrupted
 from ..lease import AsyncLease, Lease
-from ..options import ChildOptions, StepRetry
+from ..options import ChildOptions, Fence, StepRetry
 from ._attempt.attempt import Attempt
 from ._attempt.calls.race import Competitor, race
 from ._attempt.calls.spawn import spawn
@@ -23,6 +23,7 @@ from ._attempt.calls.step import Step
 from ._fallbacks.coroutine_methods import coroutine_function, is_submitted
 from ._jobs import Flag
 from ._run import RunAnswer, RunEvent, RunTask, checked_name, child_fields, seconds_from_now, valid_output
+from ._tenancy import Tenancy
 
 _Duration = float | timedelta
 _Result = Coroutine[Any, Any, Any]
@@ -62,6 +63,12 @@ class _Context:
         """The lease of the thread. Pass it to other writes in the namespace, to fence them.
 
         Its token is the commit position of the claim, so a read with it as ``min_seq`` includes all earlier attempts.
+        """
+        tenancy = attempt.claimed.fields.get("tenancy")
+        self.tenancy: Fence | None = Tenancy(tenancy["key"], tenancy["token"]) if tenancy else None
+        """A fence that holds until the namespace is removed or rewound. Pass it as ``lease`` to writes after the run.
+
+        It is ``None`` until all nodes of the cluster have a version above 0.4.0.
         """
 
     @property

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, TypeVar, cast
 
 from .. import _calls
@@ -12,8 +13,10 @@ from .._concurrency.threads import THREADS
 from ..adapters import Writer
 from ..async_client import AsyncClient, AsyncNamespace
 from ..client import Client, Namespace
+from ..errors import FenceStaleError, LeaseLostError
 from ..models import Filter, Query, StoredObject
 from ..options import Fence
+from ..runs._tenancy import FINISHED, RunFence
 from ..runs.context import current_run
 
 Result = TypeVar("Result")
@@ -76,11 +79,12 @@ class Objects:
         """Applies operations atomically, and returns their commit position. A run of the namespace fences them."""
         run = current_run()
         lease = self._lease or (run.lease if run and run.namespace == self.name else None)
-        return await self._writer.batch(operations[0].get("id", "") if operations else "", operations, lease)
+        id = operations[0].get("id", "") if operations else ""
+        return await _fenced(partial(self._writer.batch, id, operations), lease)
 
     async def delete_matching(self, filter: Filter) -> None:
         """Deletes all matching objects, in several commits if they are many."""
-        while (await self._writer.delete_matching(filter)).more:
+        while (await _fenced(partial(self._writer.delete_matching, filter), self._lease)).more:
             pass
 
     async def delete_prefix(self, prefix: str) -> None:
@@ -89,7 +93,7 @@ class Objects:
 
     async def end_runs(self, thread: str) -> str | None:
         """Like ``Writer.end_runs``. Call it before you delete the session of a thread."""
-        return await self._writer.end_runs(thread)
+        return await self._writer.end_runs(thread, self._lease.run if isinstance(self._lease, RunFence) else None)
 
     async def settle(self, prefix: str) -> None:
         """Ensures that no cancelled or failed write of this client to ids with a prefix is applied later."""
@@ -103,6 +107,21 @@ class Objects:
 
     async def _run(self, call: _calls.Call[Result]) -> Result:
         return await self.call(lambda ns: ns._transport.run(call))
+
+
+async def _fenced(write: Callable[[Fence | None], Awaitable[Result]], fence: Fence | None) -> Result:
+    """A run's write needs the lease until the handler has ended that run, and then only the tenancy.
+
+    With the tenancy alone, a worker that has lost its run could still append to a session, or restore an erased one.
+    """
+    if isinstance(fence, RunFence) and (lease := fence.run.lease) not in FINISHED:
+        try:
+            return await write(lease)
+        except (FenceStaleError, LeaseLostError):
+            # The end of the run may have overtaken the write.
+            if lease not in FINISHED:
+                raise
+    return await write(fence)
 
 
 def unchanged(id: str, stored: StoredObject | None) -> dict[str, Any]:

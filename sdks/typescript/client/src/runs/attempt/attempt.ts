@@ -134,6 +134,7 @@ export class Attempt {
       parent: run.parent,
       attempt: run.attempts,
       lease: claimed.lease,
+      tenancy: claimed.tenancy,
       get signal(): AbortSignal {
         return driver.signal;
       },

@@ -1,9 +1,11 @@
 // Binds an adapter's store to the namespace of a run, so that one store can serve all tenants of a pool. The async context
-// never selects the tenant, because a queue that runs share, such as p-queue, can call a job in the context of another run.
+// never selects the tenant, because a queue that runs share, such as p-queue, can call a job in the context of another run. It
+// only decides whether a store that is not bound by `forRun` is refused, and which run fences its writes.
 import { ConfigurationError, RunFailed } from '../../errors.js';
 import type { Fence } from '../../lease/fence.js';
 import { currentRun, type RunContext } from '../context.js';
 import { isPattern } from '../run.js';
+import { fenceOf, isInProgress, poolRunIn } from '../tenancy.js';
 
 /** The namespaces whose state stays in memory. */
 const KEPT_NAMESPACES = 256;
@@ -14,7 +16,7 @@ export interface NamespaceScopeOptions<State> {
   readonly subject: string;
   /** Allows the runs of all tenants of a pool to use one fixed namespace. */
   readonly shared?: boolean | undefined;
-  /** Returns a state whose writes need the lease of a run. A handler then can't write to a tenant that was removed while it worked. */
+  /** Returns a state whose writes need a fence of a run. A handler then can't write to a tenant that was removed or rewound. */
   readonly fenced?: (state: State, lease: Fence) => State;
 }
 
@@ -27,8 +29,11 @@ export interface NamespaceScopeOptions<State> {
 export class NamespaceScope<State> {
   private readonly state: State;
   /** The least recently used namespace is first. */
-  private readonly recent = new Map<string, State>();
+  private readonly recent = new Map<string, { readonly state: State; readonly token: number | undefined }>();
+  /** A run of this namespace that was in progress at the creation, as with `namespace: run.namespace`. */
+  private readonly creator: RunContext | undefined;
   private isBound = false;
+  private binding: { readonly run: RunContext; readonly isInjected: boolean } | undefined;
 
   constructor(
     /** The namespace or the pattern. */
@@ -38,6 +43,7 @@ export class NamespaceScope<State> {
   ) {
     // Also for a pattern, so that invalid options are refused at once.
     this.state = create(name);
+    this.creator = poolRunIn(name);
   }
 
   /** Whether it needs {@link NamespaceScope.forRun} before it can be used. */
@@ -45,10 +51,15 @@ export class NamespaceScope<State> {
     return isPattern(this.name);
   }
 
+  /** The run that {@link NamespaceScope.forRun} has bound it to. */
+  get boundRun(): RunContext | undefined {
+    return this.binding?.run;
+  }
+
   /** The state. Throws as {@link NamespaceScope.namespace} does. */
   get current(): State {
-    this.namespace();
-    return this.state;
+    const fence = this.check();
+    return (fence && this.options.fenced?.(this.state, fence)) ?? this.state;
   }
 
   /**
@@ -56,48 +67,91 @@ export class NamespaceScope<State> {
    * namespace with other tenants.
    */
   namespace(): string {
-    const { name } = this;
-    if (this.isPattern)
-      throw new ConfigurationError(
-        `the ${this.options.subject} has the pattern "${name}", so this call has no tenant; in a run, use the result of its method forRun(run); outside a run, create one with a tenant's namespace, such as { namespace: "${name.slice(0, -1)}acme" }`,
-      );
-    const run = this.isBound ? undefined : currentRun();
-    if (run) this.refuseOtherTenant(run);
-    return name;
+    this.check();
+    return this.name;
   }
 
   /**
-   * Returns the scope of the run's namespace, or this one if it has no pattern. Throws `RunFailed` if the run is outside the
-   * pattern, or would share the namespace with other tenants.
+   * Returns the scope of the run's namespace, or this one if its namespace is not that of a pool's tenant. Throws `RunFailed`
+   * if the run is outside the pattern, or would share the namespace with other tenants.
    */
   forRun(run: RunContext): NamespaceScope<State> {
     if (!this.isPattern) {
       this.refuseOtherTenant(run);
-      return this;
+      if (this.options.shared || run.pattern === undefined || !run.tenancy) return this;
     }
-    if (!run.namespace.startsWith(this.name.slice(0, -1)))
-      throw new RunFailed(
-        `the ${this.options.subject} has the pattern "${this.name}", but the run is in "${run.namespace}"; use a pattern that matches all runs of the worker`,
-      );
-    const state = this.stateOf(run.namespace);
-    return this.boundTo(run.namespace, this.options.fenced?.(state, run.lease) ?? state);
+    const state = this.isPattern ? this.stateFor(run) : this.state;
+    const scope = this.boundTo(run.namespace, this.options.fenced?.(state, fenceOf(run)) ?? state);
+    scope.binding = { run, isInjected: false };
+    return scope;
+  }
+
+  /**
+   * Returns this bound scope for a store that a framework passes to the application, which may keep it. After its run, the
+   * result is refused in the runs of other tenants.
+   */
+  injected(): NamespaceScope<State> {
+    if (!this.binding) return this;
+    const scope = this.boundTo(this.name, this.state);
+    scope.binding = { ...this.binding, isInjected: true };
+    return scope;
   }
 
   /** Returns a scope that has this state in any async context. */
   boundTo(namespace: string, state: State): NamespaceScope<State> {
     const scope = new NamespaceScope(namespace, () => state, this.options);
     scope.isBound = true;
+    scope.binding = this.binding;
     return scope;
   }
 
-  private stateOf(namespace: string): State {
+  private stateFor({ namespace, tenancy }: RunContext): State {
+    if (!namespace.startsWith(this.name.slice(0, -1)))
+      throw new RunFailed(
+        `the ${this.options.subject} has the pattern "${this.name}", but the run is in "${namespace}"; use a pattern that matches all runs of the worker`,
+      );
     const { recent } = this;
-    const state = recent.get(namespace) ?? this.create(namespace);
+    const token = tenancy?.token;
+    const kept = recent.get(namespace);
+    // A removal or a rewind changes the token.
+    const entry = kept && kept.token === token ? kept : { state: this.create(namespace), token };
     recent.delete(namespace);
-    recent.set(namespace, state);
+    recent.set(namespace, entry);
     const [oldest = namespace] = recent.keys();
     if (recent.size > KEPT_NAMESPACES) recent.delete(oldest);
-    return state;
+    return entry.state;
+  }
+
+  /** Throws if the caller must not use the state. Returns the fence that the state lacks. */
+  private check(): Fence | undefined {
+    const { name } = this;
+    if (this.isPattern)
+      throw new ConfigurationError(
+        `the ${this.options.subject} has the pattern "${name}", so this call has no tenant; in a run, use the result of its method forRun(run); outside a run, create one with a tenant's namespace, such as { namespace: "${name.slice(0, -1)}acme" }`,
+      );
+    if (this.binding?.isInjected && !isInProgress(this.binding.run)) this.refuseKeptStore();
+    return this.isBound || this.options.shared ? undefined : this.fenceWithoutBinding();
+  }
+
+  /** An application may keep a store for each tenant, so the run that has created it fences no later run. */
+  private fenceWithoutBinding(): Fence | undefined {
+    const run = currentRun();
+    const creator = this.creator && isInProgress(this.creator) ? this.creator : undefined;
+    if (run?.namespace === this.name && (!creator || isInProgress(run)))
+      return run.pattern !== undefined && run.tenancy ? fenceOf(run) : undefined;
+    // A queue has replaced the context. The lease could be that of another thread of the tenant.
+    const user = creator ?? (this.creator && poolRunIn(this.name));
+    if (run && !user) this.refuseOtherTenant(run);
+    return user?.tenancy;
+  }
+
+  private refuseKeptStore(): void {
+    const run = currentRun();
+    if (!run || run.namespace === this.name) return;
+    const { subject } = this.options;
+    throw new RunFailed(
+      `the ${subject} belongs to a run in "${this.name}" that has ended, but this run is in "${run.namespace}"; get the ${subject} again in each run, and create the objects that keep it, such as a memory manager, within the run`,
+    );
   }
 
   private refuseOtherTenant(run: RunContext): void {

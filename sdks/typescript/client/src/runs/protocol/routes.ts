@@ -2,6 +2,7 @@
 import { type ApiError, apiError, type Problem, UnknownRouteError } from '../../errors.js';
 import { randomId } from '../../ids.js';
 import { leaseTimeMs } from '../../lease/clock.js';
+import type { Fence } from '../../lease/fence.js';
 import type { Lease, LeaseRecord } from '../../lease/lease.js';
 import { type ClientParts, Namespace, objectOf, pageOf, positionOf } from '../../namespace.js';
 import type { Page } from '../../pages.js';
@@ -171,6 +172,8 @@ export interface ClaimedRun extends JournalPage {
   /** The run may have killed its last workers. */
   readonly suspect?: true;
   readonly lease: Lease;
+  /** Absent on servers of 0.4.0, and during their upgrade. */
+  readonly tenancy?: Fence;
   /** An attempt of the claim was abandoned. Its node may still withdraw the run, so the worker must decline it. */
   readonly isInDoubt: boolean;
 }
@@ -297,9 +300,9 @@ export class RunRoutes {
       : this;
   }
 
-  send(body: object): Promise<RunJson> {
+  send(body: object, fence: Record<string, string>): Promise<RunJson> {
     const traceparent = activeTraceparent();
-    const headers: Record<string, string> = traceparent === undefined ? {} : { traceparent };
+    const headers = { ...fence, ...(traceparent !== undefined && { traceparent }) };
     // Its id makes a send safe to repeat at an endpoint, as the sequence numbers do for reports.
     return this.object('POST', '', body, { headers, prefersLeader: true });
   }

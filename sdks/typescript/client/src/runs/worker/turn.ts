@@ -9,6 +9,7 @@ import { type RunHandler, type StepRetry, withRun, type WorkerRunContext } from 
 import type { Driver, Reason } from '../attempt/driver.js';
 import { type AttemptEnd, isRefusedContent } from '../protocol/outbox.js';
 import type { ClaimedRun, Outcomes } from '../protocol/routes.js';
+import { attempts } from '../tenancy.js';
 
 export type Handler = RunHandler<unknown, unknown, WorkerRunContext>;
 
@@ -121,11 +122,14 @@ export class Turn {
       if (hasSlot) await attempt.load();
       if (hasSlot && !driver.isClosed) end = await this.handle();
       if (driver.reason === 'lost') throw reasonOf(lease.signal.aborted ? lease.signal : driver.signal);
+      // Before the report, because a write can be refused before the response to that report arrives.
+      if (end.type === 'done' || end.type === 'fail') attempts().finished.add(lease);
       await attempt.report(end).catch((error: unknown) => {
         if (!isRefusedContent(error)) throw error;
         return attempt.report(this.failure(error, true));
       });
     } catch (error) {
+      attempts().finished.delete(lease);
       // A run that was terminated or has timed out has already ended.
       if (driver.reason !== 'stopped') this.report('this worker could not continue it', error);
     } finally {
@@ -146,11 +150,14 @@ export class Turn {
     const { attempt, driver } = this;
     const context = attempt.context();
     const call = async (): Promise<void> => {
+      attempts().inProgress.set(context.lease, context);
       try {
         driver.throwIfInterrupted();
         attempt.finish({ output: (await this.handler(context)) ?? null });
       } catch (error) {
         attempt.finish({ error });
+      } finally {
+        attempts().inProgress.delete(context.lease);
       }
     };
     this.handling = withTraceparent(this.claimed.trace, () => withRun(context, call));

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
 from ..._answers import Answer, Request, Urgency
-from ..._calls import json_of, ns_path, random_name
+from ..._calls import held_fence_headers, json_of, ns_path, random_name
 from ..._concurrency.alarms import Alarms
 from ..._concurrency.runtimes import result_of
 from ..._concurrency.waits import Wait
@@ -20,7 +20,7 @@ from ..._transport import AsyncTransport, Transport
 from ...errors import ConfigurationError, ConnectionError, ProtocolError, UnknownRouteError, WaitTimeoutError
 from ...lease import AsyncLease, Lease, claimed_lease, lease_time
 from ...models import LeaseRecord
-from ...options import Retry
+from ...options import Fence, Retry
 from ...watch._event_stream import EventStreamParser
 from .._run import STATUSES, Run, RunEvent, checked_name, checked_time
 from .trace import trace_headers
@@ -104,8 +104,9 @@ class Routes:
         """Returns the routes of one namespace of the pattern."""
         return Routes(self.transport, type(self.ns)(self.transport, namespace)) if self.is_pattern else self
 
-    async def send(self, fields: Mapping[str, Any]) -> Run:
+    async def send(self, fields: Mapping[str, Any], lease: Fence | None = None) -> Run:
         request = self._write("", json_of(fields))
+        request.headers.update(held_fence_headers(lease))
         run = self._run_of(await self._send(request._replace(headers={**request.headers, **trace_headers()})))
         if len(self._last_sent) >= _REMEMBERED_RUNS:
             self._last_sent.clear()

@@ -23,6 +23,7 @@ from .._protocol.outbox import is_refused_content
 from .._protocol.routes import ClaimedRun
 from .._protocol.trace import continue_trace
 from .._replay.messages import Leave
+from .._tenancy import FINISHED, in_progress
 from ..context import CURRENT, AsyncRunContext, RunContext
 
 # The time that the handler of a stopped run has to save its work. After that, the fence refuses its writes.
@@ -86,6 +87,9 @@ class Turn:
             if driver.reason == "lost":
                 cause = attempt.reports.failure or self._lease._held.lost
                 raise cause or RuntimeError("the lease has expired, or the handler has released it")
+            if end["type"] in ("done", "fail"):
+                # Before the report, because a write can be refused before the response to that report arrives.
+                FINISHED.add(self._lease)
             try:
                 await attempt.report(end)
             except ApiError as error:
@@ -93,6 +97,7 @@ class Turn:
                     raise
                 await attempt.report(self._failure(error))
         except Exception as error:
+            FINISHED.discard(self._lease)
             # A run that was terminated or has timed out has already ended.
             if driver.reason != "stopped":
                 self._report("this worker could not continue it", error)
@@ -134,11 +139,12 @@ class Turn:
         try:
             continue_trace(attempt.claimed.fields["trace"])
             self.driver.raise_if_interrupted()
-            output = self._handler(context)
-            if inspect.iscoroutine(output) and not self._is_async:
-                output.close()
-                raise ConfigurationError("the handler is a coroutine; use an AsyncClient")
-            result = attempt.captured(await result_of(output))
+            with in_progress(context):
+                output = self._handler(context)
+                if inspect.iscoroutine(output) and not self._is_async:
+                    output.close()
+                    raise ConfigurationError("the handler is a coroutine; use an AsyncClient")
+                result = attempt.captured(await result_of(output))
             if attempt.unawaited:
                 # A task that the handler has just created for a call begins in the next iteration.
                 await asyncio.sleep(0)

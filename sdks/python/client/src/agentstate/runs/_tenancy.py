@@ -1,0 +1,67 @@
+"""What the stores of adapters need from a run: the fence of its tenant, and how far its attempt has come.
+
+The lease identifies an attempt, because a handler may pass on a wrapper of its context.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, NamedTuple
+from weakref import WeakSet
+
+from ..options import Fence
+
+if TYPE_CHECKING:
+    from .context import AsyncRunContext, RunContext
+
+_IN_PROGRESS: dict[object, RunContext | AsyncRunContext] = {}
+"""The attempts whose handlers have not returned, by their leases. The newest one is last."""
+FINISHED: WeakSet[object] = WeakSet()
+"""The leases of the attempts that have ended their runs, or are reporting that end."""
+
+
+class Tenancy(NamedTuple):
+    """The lease that the server holds for a namespace until it is removed or rewound."""
+
+    key: str
+    token: int
+
+
+class RunFence(NamedTuple):
+    """The tenancy of a run, together with that run."""
+
+    key: str
+    token: int
+    run: RunContext | AsyncRunContext
+
+
+def tenancy_of(run: RunContext | AsyncRunContext | None) -> Fence | None:
+    """A test double of a context may lack the attribute."""
+    return getattr(run, "tenancy", None)
+
+
+def fence_of(run: RunContext | AsyncRunContext) -> Fence:
+    """Returns the fence of a store that is bound to a run: its lease, if the server has sent no tenancy."""
+    tenancy = tenancy_of(run)
+    return RunFence(tenancy.key, tenancy.token, run) if tenancy else run.lease
+
+
+@contextmanager
+def in_progress(run: RunContext | AsyncRunContext) -> Iterator[None]:
+    """Surrounds the handler."""
+    _IN_PROGRESS[run.lease] = run
+    try:
+        yield
+    finally:
+        del _IN_PROGRESS[run.lease]
+
+
+def is_in_progress(run: RunContext | AsyncRunContext) -> bool:
+    return run.lease in _IN_PROGRESS
+
+
+def pool_run_in(namespace: str) -> RunContext | AsyncRunContext | None:
+    """Returns the newest run of a namespace that a pool of this process has in progress."""
+    runs = reversed(_IN_PROGRESS.copy().values())
+    return next((run for run in runs if run.pattern and run.namespace == namespace), None)
