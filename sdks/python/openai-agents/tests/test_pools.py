@@ -1,7 +1,10 @@
 """Goal: one agent serves the tenants of a pool, each with its own sessions. Method: they use the same ids."""
 
+import asyncio
+
 import agents
-from agentstate import AsyncClient
+import pytest
+from agentstate import AsyncClient, ConflictError, FenceStaleError
 from agentstate_openai_agents import AgentStateSession, run_agent
 from openai.types import responses
 from pools import Pool
@@ -56,3 +59,34 @@ async def test_a_session_that_could_mix_tenants_fails_the_run():
         async with pool.serving(client, handle):
             assert f"pass namespace={pool.pattern!r}" in (await pool.turn("a", "fixed")).error
             assert "for_run(run)" in (await pool.turn("a", pool.pattern)).error
+
+
+async def test_a_bound_session_takes_items_after_its_run_until_the_tenant_is_removed():
+    async with AsyncClient() as client:
+        pool, sessions, items = Pool(), [], [{"role": "user", "content": "hi"}]
+
+        async def handle(run):
+            sessions.append(AgentStateSession(client, "notes", namespace=pool.pattern).for_run(run))
+
+        async with pool.serving(client, handle):
+            await pool.turn("a", None)
+        await sessions[0].add_items(items)
+        await client.remove_namespace(pool.prefix + "a", wait=True)
+        with pytest.raises(FenceStaleError):
+            await sessions[0].add_items(items)
+
+
+async def test_the_handler_of_a_terminated_run_does_not_restore_an_erased_session():
+    async with AsyncClient() as client:
+        pool, sessions = Pool(), asyncio.Queue()
+
+        async def handle(run):
+            sessions.put_nowait(AgentStateSession(client, run.thread, namespace=pool.pattern).for_run(run))
+            await asyncio.Event().wait()
+
+        async with pool.serving(client, handle):
+            await client.runs(pool.prefix + "a").send("chat", None)
+            session = await sessions.get()
+            await AgentStateSession(client, "chat", namespace=pool.prefix + "a").clear_session()
+            with pytest.raises(ConflictError):
+                await session.add_items([{"role": "user", "content": "hi"}])

@@ -3,6 +3,7 @@ import {
   type Client,
   type Erasure,
   type ErasureOptions,
+  type Fence,
   type Filter,
   type RunEvent,
   type Runs,
@@ -102,6 +103,8 @@ export class History {
     private readonly client: Client,
     private readonly namespace: string,
     private readonly chatId: string,
+    /** That of the handler's run, which then doesn't depend on the async context. */
+    private readonly lease?: Fence,
   ) {
     this.runs = client.runs(namespace);
     this.prefix = prefixOf(chatId);
@@ -287,7 +290,8 @@ export class History {
   }
 
   private logs(ttlMinutes: number | undefined): SessionLogs {
-    return new SessionLogs(this.client, this.namespace, { framework: 'ai-sdk', ttlMinutes });
+    const logs = new SessionLogs(this.client, this.namespace, { framework: 'ai-sdk', ttlMinutes });
+    return this.lease ? logs.fencedBy(this.lease) : logs;
   }
 }
 

@@ -50,7 +50,7 @@ async function answerTurn(
   answerFor: () => Promise<Answer>,
   options: RunChatOptions,
 ): Promise<ChatOutput> {
-  const history = new History(client, run.namespace, run.thread);
+  const history = new History(client, run.namespace, run.thread, run.lease);
   const files = history.files(run.input.ttlMinutes);
   const { head, pending } = await history.read();
   const own = pending.find(({ id }) => id === run.id);

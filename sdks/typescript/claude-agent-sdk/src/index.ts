@@ -64,7 +64,7 @@ interface TranscriptIndex {
 export class AgentStateSessionStore implements SessionStore {
   private tenants: NamespaceScope<SessionLogs>;
   private readonly order = new CallOrder();
-  /** By namespace and prefix, least recently used first. */
+  /** By tenancy, namespace and prefix, least recently used first. After a rewind, a log can regain its length. */
   private readonly indexes = new Map<string, TranscriptIndex>();
 
   constructor(
@@ -82,13 +82,14 @@ export class AgentStateSessionStore implements SessionStore {
   }
 
   /**
-   * Returns this store for a run. With a pattern, the result uses the run's namespace, in any async context. Throws `RunFailed`
-   * if the run is outside the pattern, or would share a namespace with other tenants.
+   * Returns this store for a run. In a pool, the result uses the run's namespace, in any async context. Its writes are
+   * refused once that namespace was removed or rewound. Throws `RunFailed` if the run is outside the pattern, or
+   * would share a namespace with other tenants.
    */
   forRun(run: RunContext): AgentStateSessionStore {
     const bound = Object.create(this) as AgentStateSessionStore;
     bound.tenants = this.tenants.forRun(run);
-    return this.tenants.isPattern ? bound : this;
+    return bound.tenants === this.tenants ? this : bound;
   }
 
   private get logs(): SessionLogs {
@@ -97,6 +98,10 @@ export class AgentStateSessionStore implements SessionStore {
 
   private get objects(): Namespace {
     return this.client.namespace(this.tenants.namespace());
+  }
+
+  private get run(): RunContext | undefined {
+    return this.tenants.boundRun ?? currentRun();
   }
 
   /** Tenants can use the same keys. */
@@ -118,7 +123,7 @@ export class AgentStateSessionStore implements SessionStore {
       const fields = summary && summary.length <= SUMMARY_CHARACTERS ? { typescript_summary: summary } : {};
       const name = key.subpath || key.sessionId;
       const parent = key.subpath ? sessionPath(key) : segment(key.projectKey);
-      const tags = { parent, ...(!key.subpath && threadTag(log)) };
+      const tags = { parent, ...(!key.subpath && threadTag(log, this.run)) };
       await log.commit({ text, name, fields, tags, ...summaryOf(added, log.status) });
       addChunk(index, key, added);
     });
@@ -195,7 +200,7 @@ export class AgentStateSessionStore implements SessionStore {
 
   /** Returns the index of the whole snapshot. Reads only the chunks that the cached index lacks. */
   private async indexOf(key: SessionKey, log: SessionLog): Promise<TranscriptIndex> {
-    const prefix = this.inNamespace(prefixOf(key));
+    const prefix = `${this.run?.tenancy?.token}\n${this.inNamespace(prefixOf(key))}`;
     const { generation } = log;
     let index = this.indexes.get(prefix);
     if (index?.generation !== generation || index.length > log.length)
@@ -223,8 +228,8 @@ export function backfillSessions(client: Client, namespace: string = 'claude-age
 }
 
 /** Names the thread whose run has created a session. The erasure of an ancestor finds the session by this tag. */
-function threadTag(log: SessionLog): Record<string, string> {
-  const thread = log.length > 0 ? log.head?.tags['run_thread'] : currentRun()?.thread;
+function threadTag(log: SessionLog, run: RunContext | undefined): Record<string, string> {
+  const thread = log.length > 0 ? log.head?.tags['run_thread'] : run?.thread;
   return thread === undefined ? {} : { run_thread: thread };
 }
 

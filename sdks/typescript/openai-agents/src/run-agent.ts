@@ -43,7 +43,7 @@ export function runAgent<Context = unknown>(
       sessionId: run.thread,
       namespace: run.namespace,
       ttlMinutes,
-    });
+    }).forRun(run);
     const attempt = new Attempt(run as RunContext<Input>, agent, new HeldSession(session), runConfig, retry);
     return attempt.advance(value, options);
   };

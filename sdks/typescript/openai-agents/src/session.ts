@@ -64,13 +64,14 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
   }
 
   /**
-   * Returns this session for a run. With a pattern, the result uses the run's namespace, in any async context. Throws `RunFailed`
-   * if the run is outside the pattern, or would share a namespace with other tenants.
+   * Returns this session for a run. In a pool, the result uses the run's namespace, in any async context. Its writes are
+   * refused once that namespace was removed or rewound. Throws `RunFailed` if the run is outside the pattern, or
+   * would share a namespace with other tenants.
    */
   forRun(run: RunContext): AgentStateSession {
     const bound = Object.create(this) as AgentStateSession;
     bound.tenants = this.tenants.forRun(run);
-    return this.tenants.isPattern ? bound : this;
+    return bound.tenants === this.tenants ? this : bound;
   }
 
   private get logs(): SessionLogs {

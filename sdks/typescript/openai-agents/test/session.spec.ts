@@ -268,3 +268,40 @@ test('a session is listed with its last message, status and expiry', async () =>
   expect(await searchSessions(client, namespace, 'kettles')).toMatchObject([{ text: 'My kettle leaks' }]);
   expect((await client.list(namespace).all()).filter((one) => !one.ttl_seconds)).toEqual([]);
 });
+
+describe('in a pool', () => {
+  const items: AgentInputItem[] = [{ role: 'user', content: 'hi' }];
+
+  /** Returns the session of a run, and its id. The handler returns after `until`. */
+  async function boundSession(until?: Promise<void>): Promise<[AgentStateSession, string]> {
+    const stop = new AbortController();
+    onTestFinished(() => stop.abort());
+    await client.runs(namespace).send('s', null);
+    return new Promise((resolve) => {
+      void client.runs(`${namespace}*`).serve(
+        async (run) => {
+          resolve([
+            new AgentStateSession(client, { namespace: `${namespace}*`, sessionId: 's' }).forRun(run),
+            run.id,
+          ]);
+          await until;
+        },
+        { signal: stop.signal, onError: () => undefined },
+      );
+    });
+  }
+
+  it('takes items after its run, until the tenant is removed', async () => {
+    const [session, id] = await boundSession();
+    await client.runs(namespace).wait(id);
+    await session.addItems(items);
+    await client.removeNamespace(namespace, { wait: true });
+    await expect(session.addItems(items)).rejects.toMatchObject({ code: 'fence_stale' });
+  });
+
+  it('is not restored by the handler of a terminated run', async () => {
+    const [session] = await boundSession(new Promise(() => undefined));
+    await open().clearSession();
+    await expect(session.addItems(items)).rejects.toMatchObject({ code: 'fence_stale' });
+  });
+});

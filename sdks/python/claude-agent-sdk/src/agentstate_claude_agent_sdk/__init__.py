@@ -60,20 +60,21 @@ class AgentStateSessionStore(ScopedStore, SessionStore):
         self._tenants: ScopedLogs = ScopedLogs(
             client, namespace, framework="claude-agent-sdk", ttl_minutes=ttl_minutes, shared=shared
         )
-        # By namespace and prefix, least recently used first.
-        self._indexes: OrderedDict[tuple[str, str], _TranscriptIndex] = OrderedDict()
+        # By namespace, tenancy and prefix, least recently used first. After a rewind, a log can regain its length.
+        self._indexes: OrderedDict[tuple[str, object, str], _TranscriptIndex] = OrderedDict()
 
     async def append(self, key: SessionKey, entries: list[SessionStoreEntry]) -> None:
         """Appends entries of any size atomically, in call order. Drops those whose ``uuid`` is already stored."""
+        run = self._tenants.bound_run or current_run()
 
         async def write(log: SessionLog) -> None:
             # The index leaves the cache while it is used, so that two threads never share it.
-            name = self._tenants.objects.name, _prefix(key)
+            name = self._tenants.objects.name, getattr(run, "tenancy", None), _prefix(key)
             index = self._indexes.pop(name, None)
             if index is None or index.generation != log.generation or index.length > log.length:
                 index = _TranscriptIndex(log.generation)
             try:
-                await _append(log, index, key, entries)
+                await _append(log, index, key, entries, run.thread if run else None)
             finally:
                 self._indexes[name] = index
                 if len(self._indexes) > _CACHED_TRANSCRIPTS:
@@ -182,7 +183,9 @@ class _TranscriptIndex:
                 yield entry
 
 
-async def _append(log: SessionLog, index: _TranscriptIndex, key: SessionKey, entries: list[SessionStoreEntry]) -> None:
+async def _append(
+    log: SessionLog, index: _TranscriptIndex, key: SessionKey, entries: list[SessionStoreEntry], thread: str | None
+) -> None:
     for text in await log.read(index.length):
         index.add_chunk(key, json.loads(text))
     added = list(index.without_repeats(entries))
@@ -204,17 +207,15 @@ async def _append(log: SessionLog, index: _TranscriptIndex, key: SessionKey, ent
         messages=messages_of(added),
         status=status_of(added, log.status),
         fields=fields,
-        tags={"parent": parent, **({} if subpath else _thread_tag(log))},
+        tags={"parent": parent, **({} if subpath else _thread_tag(log, thread))},
     )
     index.add_chunk(key, added)
 
 
-def _thread_tag(log: SessionLog) -> dict[str, str]:
+def _thread_tag(log: SessionLog, thread: str | None) -> dict[str, str]:
     """Names the thread whose run has created a session. The erasure of an ancestor finds the session by this tag."""
     if log.head is not None and log.length > 0:
         thread = log.head.tags.get("run_thread")
-    else:
-        thread = run.thread if (run := current_run()) else None
     return {"run_thread": thread} if thread else {}
 
 

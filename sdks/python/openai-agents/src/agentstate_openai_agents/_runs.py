@@ -55,7 +55,7 @@ def run_agent(
         exempt_waiting_threads()
         RETRY.set(retry)
         with Section.of_attempt():
-            attempt = Attempt(run, agent, session, value, options)
+            attempt = Attempt(run, agent, session.for_run(run), value, options)
             try:
                 return await attempt.finish()
             except (asyncio.CancelledError, RunInterrupted):
