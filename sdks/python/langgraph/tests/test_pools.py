@@ -3,18 +3,19 @@
 import asyncio
 import operator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from typing import Annotated, TypedDict
 
 import pytest
-from agentstate import ApiError, AsyncClient, ConfigurationError, current_run
-from agentstate_langgraph import AgentStateSaver, AgentStateStore, run_graph
+from agentstate import ApiError, AsyncClient, ConfigurationError, FenceStaleError, current_run
+from agentstate_langgraph import AgentStateSaver, AgentStateStore, StaleWriteOwnerError, run_graph
 from langchain_core.runnables import RunnableLambda
 from langgraph.cache.memory import InMemoryCache
 from langgraph.graph import START, StateGraph
 from langgraph.store.base import BaseStore
 from langgraph.types import CachePolicy
 from pools import Pool
+from threads import put, thread
 
 
 class State(TypedDict):
@@ -146,3 +147,92 @@ async def test_behind_a_shared_task_a_graph_stores_its_checkpoints_in_its_own_te
     async with AsyncClient() as worker, pool.serving(worker, pool.behind_shared_task(handle)):
         assert await pool.outputs() == [["a1", "a2"], ["b1", "b2"]]
         assert "for_run(run)" in (await pool.turn("b", "")).error
+
+
+def graph_with(node, client, pool):
+    builder = StateGraph(State).add_node("work", node).add_edge(START, "work")
+    return builder.compile(AgentStateSaver(client, pool.pattern), store=AgentStateStore(client, pool.pattern))
+
+
+def end_tenancy(client, tenant, how):
+    if how == "removal":
+        client.remove_namespace(tenant, wait=True)
+    else:
+        client.rewind(tenant, at_seq=client.put(tenant, {"id": "mark", "body": 1}).commit_seq)
+
+
+@pytest.mark.parametrize("how", ["removal", "rewind"])
+@pytest.mark.parametrize("ending", ["*", "a"])
+async def test_a_bound_store_writes_after_its_run_until_its_tenancy_ends(client, ending, how):
+    pool, stores = Pool(), []
+    store = AgentStateStore(client, pool.prefix + ending)
+    async with pool.serving(client, lambda run: stores.append(store.for_run(run))):
+        await pool.turn("a", None)
+    stores[0].put(("notes",), "late", {})
+    end_tenancy(client, pool.prefix + "a", how)
+    with pytest.raises(FenceStaleError):
+        stores[0].put(("notes",), "later", {})
+
+
+@pytest.mark.parametrize("kind", ["bound", "named"])
+async def test_the_checkpointer_of_an_own_handler_does_not_revive_a_removed_tenant(client, kind):
+    pool, outcome = Pool(), Future()
+
+    def handle(run):
+        saver = AgentStateSaver(client, run.namespace)
+        if kind == "bound":
+            saver = AgentStateSaver(client, pool.pattern).for_run(run)
+        config = put(saver, thread())
+        client.remove_namespace(run.namespace, wait=True)
+        with ThreadPoolExecutor(1) as executor:
+            outcome.set_result(executor.submit(put, saver, config).exception())
+
+    async with pool.serving(client, handle):
+        client.runs(pool.prefix + "a").send("chat", None)
+        assert isinstance(await asyncio.wrap_future(outcome), StaleWriteOwnerError)
+    assert client.count(pool.prefix + "a") == 0
+
+
+async def test_a_kept_store_serves_only_its_own_tenant(client):
+    pool, stores = Pool(), []
+
+    def recall(state: State, store: BaseStore):
+        stores.append(store)
+        return {"remembered": [item.key for item in stores[0].search(("notes",))]}
+
+    async with pool.serving(client, run_graph(graph_with(recall, client, pool))):
+        assert [(await pool.turn("a", {"said": []})).status for _ in range(2)] == ["done", "done"]
+        assert "get the store again in each run" in (await pool.turn("b", {"said": []})).error
+
+
+async def test_only_a_store_that_a_run_has_created_works_in_the_context_of_another_tenant(client):
+    pool, contexts = Pool(), []
+    fixed = AgentStateStore(client, pool.prefix + "b")
+
+    def handle(run):
+        contexts.append(copy_context())
+        store = fixed if run.input == "fixed" else AgentStateStore(client, run.namespace)
+        contexts[0].run(store.put, ("notes",), run.input, {})
+
+    async with pool.serving(client, handle):
+        assert [(await pool.turn(tenant, "own")).status for tenant in "ab"] == ["done", "done"]
+        assert "the store uses the namespace" in (await pool.turn("b", "fixed")).error
+
+
+async def test_a_cache_takes_the_tenant_from_the_config_and_forgets_a_removed_one(client):
+    pool = Pool()
+    inner = StateGraph(State).add_node(
+        "look_up", lambda state: {"cached": state["said"][-1]}, cache_policy=CachePolicy(key_func=lambda state: "same")
+    )
+    cached = inner.add_edge(START, "look_up").compile(cache=InMemoryCache())
+
+    def research(state: State, config):
+        return {"cached": Context().run(cached.invoke, state, config)["cached"]}
+
+    async def output(tenant, text):
+        return (await pool.turn(tenant, {"said": [text]})).output["cached"]
+
+    async with pool.serving(client, run_graph(graph_with(research, client, pool))):
+        assert [await output("a", "a1"), await output("b", "b1"), await output("a", "a2")] == ["a1", "b1", "a1"]
+        end_tenancy(client, pool.prefix + "a", "removal")
+        assert await output("a", "a3") == "a3"

@@ -2,6 +2,7 @@
 
 from random import Random
 
+import httpx2
 import pytest
 from agentstate import Client
 from agentstate_langgraph import AgentStateSaver
@@ -89,3 +90,18 @@ def test_keep_last_deletes_unused_values(client: Client, ns: str) -> None:
 def test_invalid_options_are_named(client: Client, option: dict) -> None:
     with pytest.raises(ValueError, match=next(iter(option))):
         AgentStateSaver(client, **option)
+
+
+@pytest.mark.parametrize("strategy", ["keep_latest", "delete"])
+def test_a_rewind_just_before_the_deletion_of_a_stream_keeps_its_value(client, ns, saver, strategy):
+    first = put(saver, thread(), document=LARGE)
+    moments = [client.put(ns, {"id": "mark", "body": 1}).commit_seq]
+    put(saver, first, document=b"short")
+
+    def rewind(request: httpx2.Request) -> None:
+        if moments and request.method == "DELETE":
+            client.rewind(ns, at_seq=moments.pop())
+
+    with Client(http=lambda: httpx2.Client(event_hooks={"request": [rewind]})) as job:
+        AgentStateSaver(job, ns).prune(["t"], strategy=strategy)
+    assert values(AgentStateSaver(client, ns), thread()) == {"document": LARGE}

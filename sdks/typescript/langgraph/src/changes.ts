@@ -5,6 +5,7 @@ import { UPLOAD } from './expiry.js';
 import { BATCH_BYTES, GroupCommit } from './group-commit.js';
 import type { Heads } from './heads.js';
 import { type Scope, streamPrefix, valuesPrefix } from './ids.js';
+import { StaleWriteOwnerError } from './ownership.js';
 import { ignoreChanged } from './responses.js';
 import type { News } from './summaries.js';
 import { BATCH_OPERATIONS, streamMarkers, type Streams } from './thread-objects.js';
@@ -39,7 +40,7 @@ export class Changes {
     try {
       return await this.upload(change);
     } catch (error) {
-      ignoreChanged(error);
+      if (!(error instanceof StaleWriteOwnerError)) ignoreChanged(error);
       await this.deleteMissedStreams(change);
       throw error;
     }
@@ -64,12 +65,12 @@ export class Changes {
     return commit([{ op: 'delete', id }, ...last], news);
   }
 
-  /** A deletion of the thread misses a stream that is created after its marker was deleted. */
+  /** A deletion of the thread or its namespace misses a stream that is created after its marker was deleted. */
   private async deleteMissedStreams({ scope, streams }: Change): Promise<void> {
     const { objects } = this.heads;
     for (const id of streams.keys()) {
       const [marker] = await objects.get([streamPrefix(scope.thread_id) + id]);
-      if (!marker) await objects.deleteStream(scope.thread_id, id);
+      if (!marker) await objects.dropStream(id);
     }
   }
 }

@@ -122,6 +122,10 @@ export class RecentCheckpoints {
     this.entries.set(key, { base, bytes });
   }
 
+  forget(namespace: string): void {
+    for (const key of this.entries.keys()) if (key.startsWith(`${namespace}\n`)) this.drop(key);
+  }
+
   private drop(key: string): void {
     this.bytes -= this.entries.get(key)?.bytes ?? 0;
     this.entries.delete(key);

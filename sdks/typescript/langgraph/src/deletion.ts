@@ -32,7 +32,8 @@ export async function finishDeletion(objects: ThreadObjects, threadId: string, s
 async function deletePage(objects: ThreadObjects, threadId: string, markSeq: number): Promise<boolean> {
   const page = await objects.query({ prefix: threadPrefix(threadId), fields: [] }, BATCH_OPERATIONS);
   const streams = page.filter(({ type }) => type === STREAM);
-  const others = page.filter(({ type }) => type !== STREAM && type !== DELETION);
+  // A rewind may have put the head back in the place of the mark. The check then fails.
+  const others = page.filter(({ id, type }) => type !== STREAM && id !== headId(threadId));
   const isLast = page.length < BATCH_OPERATIONS && streams.length === 0;
   await objects.write(threadId, [
     { op: isLast ? 'delete' : 'check', id: headId(threadId), if_match: markSeq },

@@ -65,11 +65,18 @@ export class Ownership {
       throw new Error(
         `this saver writes only thread ${JSON.stringify(this.threadId)}; claim thread ${JSON.stringify(threadId)} separately`,
       );
-    try {
+    return whileOwned(threadId, async () => {
       await this.renew?.();
-      return await send(this.fence);
-    } catch (error) {
-      throw hasCode(error, 'fence_stale', 'lease_lost') ? new StaleWriteOwnerError(threadId, error) : error;
-    }
+      return send(this.fence);
+    });
+  }
+}
+
+/** Turns the refusal of a write's fence into a `StaleWriteOwnerError`. */
+export async function whileOwned<Result>(threadId: string, write: () => Promise<Result>): Promise<Result> {
+  try {
+    return await write();
+  } catch (error) {
+    throw hasCode(error, 'fence_stale', 'lease_lost') ? new StaleWriteOwnerError(threadId, error) : error;
   }
 }

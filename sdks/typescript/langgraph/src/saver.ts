@@ -92,6 +92,22 @@ interface Tenant {
   readonly backfill: Backfill;
   readonly order: CallOrder;
   readonly written: WrittenMessages;
+  /** The checkpoints of the latest tenancy. Concurrent writes must share them to share a commit. */
+  readonly fenced: { latest?: Checkpoints };
+}
+
+function checkpointsOf({ checkpoints }: Tenant, ownership?: Ownership, fence?: Fence): Checkpoints {
+  const { objects, heads, recent } = checkpoints;
+  const owned = new ThreadObjects(objects.client, objects.namespace, ownership, fence);
+  return new Checkpoints(new Heads(owned, heads.expiry, heads.ownType), recent);
+}
+
+function withFence(tenant: Tenant, { key, token }: Fence): Tenant {
+  const { checkpoints, fenced } = tenant;
+  if (checkpoints.objects.ownership) return tenant;
+  if (fenced.latest?.objects.fence?.token !== token)
+    fenced.latest = checkpointsOf(tenant, undefined, { key, token });
+  return { ...tenant, checkpoints: fenced.latest };
 }
 
 /** A LangGraph checkpointer. Each write is durable on a quorum when it resolves. */
@@ -115,6 +131,8 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const expiry = new Expiry(ttlMinutes);
     const recent = new RecentCheckpoints();
     const create = (name: string): Tenant => {
+      // The scope also creates a tenant again after its removal or rewind.
+      recent.forget(name);
       const objects = new ThreadObjects(this.client, this.client.namespace(name));
       const checkpoints = new Checkpoints(new Heads(objects, expiry, ownType), recent);
       const backfill = new Backfill(checkpoints, (found) =>
@@ -125,10 +143,15 @@ export class AgentStateSaver extends BaseCheckpointSaver {
         backfill,
         order: new CallOrder(),
         written: new WrittenMessages(),
+        fenced: {},
       };
       return tenant;
     };
-    this.tenants = new NamespaceScope(namespace, create, { subject: 'checkpointer', shared });
+    this.tenants = new NamespaceScope(namespace, create, {
+      subject: 'checkpointer',
+      shared,
+      fenced: withFence,
+    });
   }
 
   /** The AgentState namespace of all threads, or the pattern. */
@@ -141,16 +164,25 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   }
 
   /**
-   * Returns this checkpointer for a run. With a pattern, the result uses the run's namespace, in any async context. Throws `RunFailed`
-   * if the run is outside the pattern, or would share a namespace with other tenants.
+   * Returns this checkpointer for a run. With a pattern, the result uses the run's namespace, in any async context. In
+   * that namespace, it writes only while the run's lease is held, and then throws `StaleWriteOwnerError`. Throws `RunFailed` if
+   * the run is outside the pattern, or would share a namespace with other tenants.
    */
   forRun(run: RunContext): AgentStateSaver {
-    return this.withScope(this.tenants.forRun(run));
+    const scope = this.tenants.forRun(run);
+    const tenant = scope.current;
+    if (scope.name !== run.namespace || tenant.checkpoints.objects.ownership) return this.withScope(scope);
+    const checkpoints = checkpointsOf(tenant, undefined, run.lease);
+    return this.withScope(scope.boundTo(scope.name, { ...tenant, checkpoints }));
   }
 
-  /** Without a pattern, there is only one tenant. */
+  /** Returns a bound checkpointer for a graph. A library may keep it for the runs of other tenants. @internal */
+  injected(): AgentStateSaver {
+    return this.withScope(this.tenants.injected());
+  }
+
   private withScope(tenants: NamespaceScope<Tenant>): AgentStateSaver {
-    if (!this.tenants.isPattern) return this;
+    if (tenants === this.tenants) return this;
     const bound = Object.create(this) as AgentStateSaver;
     bound.tenants = tenants;
     return bound;
@@ -208,8 +240,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const { objects } = this.checkpoints;
     if (!objects.ownership)
       throw new Error('this saver owns no thread; use the result of claimWriteOwnership');
-    const { threadId } = objects.ownership;
-    await objects.write(threadId, [{ op: 'check', id: threadPrefix(threadId), if_none_match: '*' }]);
+    await objects.checkOwnership(objects.ownership.threadId);
   }
 
   /** Returns the checkpoint with the `checkpoint_id` of the config, or else the latest one of the thread. */
@@ -403,7 +434,9 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     const { objects } = this.checkpoints;
     let runsOf: string | undefined;
     await this.afterWrites(threadId, async () => {
-      runsOf = await endRuns(objects.client, objects.namespace.name, `${threadId}`);
+      // A worker that has lost its run must not end other runs.
+      if (objects.ownership ?? objects.fence) await objects.checkOwnership(threadId);
+      runsOf = await endRuns(objects.client, objects.namespace.name, `${threadId}`, this.tenants.boundRun);
       await deleteThread(objects, threadId);
     });
     return runsOf;
@@ -538,13 +571,10 @@ export class AgentStateSaver extends BaseCheckpointSaver {
 
   private ownedBy(ownership: Ownership): AgentStateSaver {
     const tenant = this.tenants.current;
-    const { objects, heads, recent } = tenant.checkpoints;
     const saver = new AgentStateSaver(this.client, { ...this.options, serde: this.serde });
-    const owned = new ThreadObjects(this.client, objects.namespace, ownership);
-    const checkpoints = new Checkpoints(new Heads(owned, heads.expiry, heads.ownType), recent);
-    saver.tenants = this.tenants.boundTo(objects.namespace.name, {
+    saver.tenants = this.tenants.boundTo(this.tenants.name, {
       ...tenant,
-      checkpoints,
+      checkpoints: checkpointsOf(tenant, ownership),
       written: new WrittenMessages(),
     });
     saver.plainSerde = this.plainSerde;

@@ -95,13 +95,24 @@ export class AgentStateStore extends BaseStore {
   }
 
   /**
-   * Returns this store for a run. With a pattern, the result uses the run's namespace, in any async context. Throws `RunFailed`
-   * if the run is outside the pattern, or would share a namespace with other tenants.
+   * Returns this store for a run. In a pool, the result uses the run's namespace, in any async context. Its writes are
+   * refused once that namespace was removed or rewound. Throws `RunFailed` if the run is outside the pattern, or
+   * would share a namespace with other tenants.
    */
   forRun(run: RunContext): AgentStateStore {
+    return this.withScope(this.tenants.forRun(run));
+  }
+
+  /** Returns a bound store for the nodes of a graph. A library may keep it for the runs of other tenants. @internal */
+  injected(): AgentStateStore {
+    return this.withScope(this.tenants.injected());
+  }
+
+  private withScope(tenants: NamespaceScope<Tenant>): AgentStateStore {
+    if (tenants === this.tenants) return this;
     const bound = Object.create(this) as AgentStateStore;
-    bound.tenants = this.tenants.forRun(run);
-    return this.tenants.isPattern ? bound : this;
+    bound.tenants = tenants;
+    return bound;
   }
 
   /** Creates a store from the URL of a node. */

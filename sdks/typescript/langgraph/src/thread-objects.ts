@@ -13,7 +13,7 @@ import type {
 } from '@agentstate/client';
 import { UnsettledWrites } from '@agentstate/client/session-log';
 import { streamPrefix, threadPrefix } from './ids.js';
-import type { Ownership } from './ownership.js';
+import { type Ownership, whileOwned } from './ownership.js';
 import { ignoreChanged, LATEST } from './responses.js';
 
 /** Leaves room below the server's default request limit of 1 MiB. */
@@ -51,6 +51,8 @@ export class ThreadObjects {
     readonly client: Client,
     readonly namespace: Namespace,
     readonly ownership?: Ownership,
+    /** Without an ownership, the writes to all threads need it. */
+    readonly fence?: Fence,
   ) {
     this.unsettled = new UnsettledWrites(client, namespace.name);
   }
@@ -71,7 +73,11 @@ export class ThreadObjects {
 
   async unpack(content: Content): Promise<Buffer> {
     if ('data' in content) return inflateSync(Buffer.from(content.data, 'base64'));
-    return inflateSync(await buffer(this.namespace.stream<Uint8Array>(content.stream).read({ live: false })));
+    return inflateSync(await this.readStream(content.stream));
+  }
+
+  private readStream(id: string): Promise<Buffer> {
+    return buffer(this.namespace.stream<Uint8Array>(id).read({ live: false }));
   }
 
   /** Applies a batch, and returns its commit position. A plain request, because `batch` cannot name a default author. */
@@ -88,7 +94,13 @@ export class ThreadObjects {
       return (await this.unsettled.send<{ commit_seq: number }>('batch', prefix, { ops }, headers))
         .commit_seq;
     };
-    return this.ownership ? this.ownership.write(threadId, send) : send();
+    return this.ownership
+      ? this.ownership.write(threadId, send)
+      : whileOwned(threadId, () => send(this.fence));
+  }
+
+  async checkOwnership(threadId: string): Promise<void> {
+    await this.write(threadId, [{ op: 'check', id: threadPrefix(threadId), if_none_match: '*' }]);
   }
 
   async upload(streams: Streams, ttlSeconds: number | undefined): Promise<void> {
@@ -102,8 +114,24 @@ export class ThreadObjects {
     await this.namespace.stream<Uint8Array>(id).append(Uint8Array.of(0));
   }
 
-  async deleteStream(threadId: string, id: string): Promise<void> {
+  /** Deletes only the stream. */
+  async dropStream(id: string): Promise<void> {
     await this.namespace.stream(id).delete().catch(ignoreChanged);
+  }
+
+  /**
+   * Deletes a stream whose object was deleted, and its marker. A rewind can restore that object until the stream is gone, and
+   * the deletion of a stream takes no condition. In that case, this stores the content again. A later rewind finds no stream,
+   * and skips the thread.
+   */
+  async deleteStream(threadId: string, id: string): Promise<void> {
+    const content = await this.readStream(id).catch(ignoreChanged);
+    if (content) {
+      await this.dropStream(id);
+      const objects = await this.query({ prefix: threadPrefix(threadId), fields: ['stream'] });
+      const restored = objects.find((object) => streamOf(object) === id);
+      if (restored) return this.upload(new Map([[id, content]]), restored.ttl_seconds);
+    }
     await this.write(threadId, [{ op: 'delete', id: streamPrefix(threadId) + id }]).catch(ignoreChanged);
   }
 }

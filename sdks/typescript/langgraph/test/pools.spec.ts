@@ -2,12 +2,18 @@
 // keys and inputs on a real node.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
-import { currentRun } from '@agentstate/client';
-import { AgentStateSaver, AgentStateStore, runGraph, type StoreOptions } from '@agentstate/langgraph';
+import { currentRun, type RunContext } from '@agentstate/client';
+import {
+  AgentStateSaver,
+  AgentStateStore,
+  runGraph,
+  StaleWriteOwnerError,
+  type StoreOptions,
+} from '@agentstate/langgraph';
 import { Annotation, interrupt, type LangGraphRunnableConfig, START, StateGraph } from '@langchain/langgraph';
 import { InMemoryCache } from '@langchain/langgraph-checkpoint';
 import { finish, THREAD, until, work } from './serving.js';
-import { client } from './threads.js';
+import { client, put } from './threads.js';
 
 let prefix: string;
 beforeEach(() => void (prefix = `${randomUUID()}/`));
@@ -179,4 +185,86 @@ test('tenants can share a store, and the worker of one namespace can use any', a
   await turn('t1');
   await turn('t2');
   expect((await turn('single')).output).toMatchObject({ remembered: ['single', 't1', 't2'] });
+});
+
+function graphWith(node: (state: typeof State.State, config: LangGraphRunnableConfig) => Promise<object>) {
+  const options = { namespace: `${prefix}*` };
+  return new StateGraph(State)
+    .addNode('work', node)
+    .addEdge(START, 'work')
+    .compile({
+      checkpointer: new AgentStateSaver(client, options),
+      store: new AgentStateStore(client, options),
+    });
+}
+
+test.each(['*', 'a'])('a store for %s, and a send, write after their run until a rewind', async (ending) => {
+  let run!: RunContext;
+  work(`${prefix}*`, (context) => Promise.resolve(void (run = context)));
+  await turn('a');
+  const store = new AgentStateStore(client, { namespace: prefix + ending }).forRun(run);
+  const send = (lease = run.tenancy) =>
+    client.runs(run.namespace).send('next', null, { agent: 'none', lease });
+  await store.put(['notes'], 'late', {});
+  await send();
+  await expect(send(run.lease)).rejects.toThrow();
+  const { commit_seq } = await client.put(run.namespace, { id: 'mark', body: 1 });
+  await client.rewind(run.namespace, { atSeq: commit_seq });
+  await expect(store.put(['notes'], 'later', {})).rejects.toMatchObject({ code: 'fence_stale' });
+  await expect(send()).rejects.toMatchObject({ code: 'fence_stale' });
+});
+
+test.each(['bound', 'named'])('a %s checkpointer does not revive a removed tenant', async (kind) => {
+  let outcome: unknown;
+  work(`${prefix}*`, async (run) => {
+    const saver =
+      kind === 'bound'
+        ? new AgentStateSaver(client, { namespace: `${prefix}*` }).forRun(run)
+        : new AgentStateSaver(client, { namespace: run.namespace });
+    const config = await put(saver, THREAD);
+    await client.removeNamespace(run.namespace, { wait: true });
+    outcome = await put(saver, config).catch((error: unknown) => error);
+  });
+  await client.runs(`${prefix}a`).send('t', null);
+  await until(() => outcome);
+  expect(outcome).toBeInstanceOf(StaleWriteOwnerError);
+  expect(await client.namespace(`${prefix}a`).count()).toBe(0);
+});
+
+test('a kept store serves only its own tenant', async () => {
+  let kept: AgentStateStore | undefined;
+  // LangGraph's wrapper serves no call after its graph. Another graph would unwrap it like this.
+  const unwrapped = (wrapper: unknown) => (wrapper as { store: AgentStateStore }).store;
+  const recall = async (_: unknown, { store }: LangGraphRunnableConfig) => ({
+    remembered: (await (kept ??= unwrapped(store)).search(['notes'])).map(({ key }) => key),
+  });
+  work(`${prefix}*`, runGraph(graphWith(recall)));
+  expect([(await turn('a')).status, (await turn('a')).status]).toEqual(['done', 'done']);
+  expect((await turn('b')).error).toContain('get the store again in each run');
+});
+
+test('only a store that a run has created works in the async context of another tenant', async () => {
+  const fixed = new AgentStateStore(client, { namespace: `${prefix}c` });
+  let inQueue: ReturnType<typeof AsyncLocalStorage.snapshot> | undefined;
+  work(`${prefix}*`, ({ namespace }) => {
+    const store = tenant() === 'c' ? fixed : new AgentStateStore(client, { namespace });
+    inQueue ??= AsyncLocalStorage.snapshot();
+    return inQueue(() => store.put(['notes'], 'own', {}));
+  });
+  expect([(await turn('a')).status, (await turn('b')).status]).toEqual(['done', 'done']);
+  expect((await turn('c')).error).toContain('the store uses the namespace');
+});
+
+test('a cache takes the tenant from the config, and forgets a removed one', async () => {
+  let calls = 0;
+  const cached = new StateGraph(State)
+    .addNode('look', () => ({ cached: `${++calls}` }), { cachePolicy: { keyFunc: () => 'same' } })
+    .addEdge(START, 'look')
+    .compile({ cache: new InMemoryCache() });
+  const outsideRuns = AsyncLocalStorage.snapshot();
+  work(`${prefix}*`, runGraph(graphWith((state, config) => outsideRuns(() => cached.invoke(state, config)))));
+  const output = async (name: string) => ((await turn(name)).output as typeof State.State).cached;
+  expect([await output('a'), await output('b'), await output('a')]).toEqual(['1', '2', '1']);
+  await client.removeNamespace(`${prefix}a`, { wait: true });
+  expect(await output('a')).toBe('3');
 });

@@ -1,4 +1,5 @@
 // Goal: threads expire as a whole, and `prune` and `keepLast` delete old checkpoints without changing a run.
+import { Client } from '@agentstate/client';
 import { AgentStateSaver } from '@agentstate/langgraph';
 import type { RunnableConfig } from '@langchain/core/runnables';
 import { Annotation, Command, DeltaChannel, interrupt, START, StateGraph } from '@langchain/langgraph';
@@ -136,3 +137,20 @@ it('names invalid options and ids', async () => {
   await expect(saver.prune(['t', undefined as never], { strategy: 'delete' })).rejects.toThrow('undefined');
   expect(await history(saver)).toHaveLength(1);
 });
+
+it.each(['keep_latest', 'delete'] as const)(
+  'keeps a value that a rewind restores just before %s deletes its stream',
+  async (strategy) => {
+    const { namespace, saver } = emptySaver();
+    const first = await put(saver, THREAD, { document: LARGE });
+    const moments = [(await client.put(namespace, { id: 'mark', body: 1 })).commit_seq];
+    await put(saver, first, { document: 'short' });
+    const send: typeof fetch = async (url, request) => {
+      const atSeq = request?.method === 'DELETE' ? moments.pop() : undefined;
+      if (atSeq !== undefined) await client.rewind(namespace, { atSeq });
+      return fetch(url, request);
+    };
+    await new AgentStateSaver(new Client({ fetch: send }), { namespace }).prune(['t'], { strategy });
+    expect(await values(new AgentStateSaver(client, { namespace }))).toEqual({ document: LARGE });
+  },
+);

@@ -9,6 +9,7 @@ from pydantic_core import to_json
 from ._expiry import UPLOAD
 from ._group_commit import BATCH_BYTES, Entry, GroupCommit, Task
 from ._ids import Scope, stream_prefix
+from ._ownership import StaleWriteOwnerError
 from ._summaries import Summaries
 from ._thread_objects import BATCH_OPERATIONS, CONFLICTS, Operation, Streams, stream_markers
 
@@ -117,15 +118,18 @@ class Changes:
                     if rebuild is None or (rebuilds := rebuilds + 1) > _MAX_REBUILDS:
                         raise
                     plan = Plan.of(await rebuild())
+                except StaleWriteOwnerError:
+                    await self._delete_orphans(plan)
+                    raise
         finally:
             if plan.commits:
                 queue.withdraw(plan.commits[0][0])
         return position
 
     async def _delete_orphans(self, plan: Plan) -> None:
-        """A deletion of the thread misses a stream that is created after its marker was deleted."""
+        """A deletion of the thread or its namespace misses a stream that is created after its marker was deleted."""
         thread_id = plan.scope.thread_id
         markers = await self.objects.connection.get([stream_prefix(thread_id) + id for id in plan.stream_ids])
         for id, marker in zip(plan.stream_ids, markers, strict=True):
             if marker is None:
-                await self.objects.delete_stream(thread_id, id)
+                await self.objects.drop_stream(id)

@@ -16,10 +16,10 @@ async def delete_thread(objects: ThreadObjects, thread_id: str, **condition: obj
 
 async def remove_thread(objects: ThreadObjects, thread_id: str) -> str | None:
     """Ends the runs of a thread, and deletes it. Returns the option ``runs_of`` for its erasure."""
-    if objects.ownership:
+    if objects.ownership or objects.fence:
         # A former owner must not end the runs.
         await objects.check_ownership(thread_id)
-    runs_of = await objects.connection.writer.end_runs(str(thread_id))
+    runs_of = await objects.connection.writer.end_runs(str(thread_id), objects.run)
     await delete_thread(objects, thread_id)
     return runs_of
 
@@ -47,7 +47,8 @@ async def _delete_page(objects: ThreadObjects, thread_id: str, mark_seq: int) ->
     """Deletes in the order of the ids, so an interruption leaves no checkpoint without its values."""
     mark: Operation = {"op": "check", "id": summary_id(thread_id), "if_match": mark_seq}
     page = await objects.connection.query({"prefix": thread_prefix(thread_id), "fields": []}, BATCH_OPERATIONS)
-    deletes = [{"op": "delete", "id": one.id} for one in page if one.type not in (STREAM, DELETION)]
+    # A rewind may have put the summary back in the place of the mark. The check then fails.
+    deletes = [{"op": "delete", "id": one.id} for one in page if one.type != STREAM and one.id != mark["id"]]
     streams = [one.id.removeprefix(stream_prefix(thread_id)) for one in page if one.type == STREAM]
     is_last = len(page) < BATCH_OPERATIONS and not streams
     await objects.write(thread_id, [{**mark, "op": "delete"} if is_last else mark, *deletes])

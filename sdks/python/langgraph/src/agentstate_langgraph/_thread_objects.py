@@ -8,7 +8,15 @@ from typing import Any
 from urllib.parse import quote
 from uuid import uuid4
 
-from agentstate import FenceStaleError, LeaseLostError, NotFoundError, PreconditionFailedError
+from agentstate import (
+    AsyncRunContext,
+    Fence,
+    FenceStaleError,
+    LeaseLostError,
+    NotFoundError,
+    PreconditionFailedError,
+    RunContext,
+)
 
 from ._connection import Connection, items, result
 from ._ids import stream_prefix, thread_prefix
@@ -46,23 +54,36 @@ def stream_markers(thread_id: str, streams: Streams) -> list[Operation]:
 
 
 class ThreadObjects:
-    def __init__(self, connection: Connection, ownership: Ownership | None = None) -> None:
+    def __init__(
+        self,
+        connection: Connection,
+        ownership: Ownership | None = None,
+        *,
+        fence: Fence | None = None,
+        run: RunContext | AsyncRunContext | None = None,
+    ) -> None:
+        """Without ``ownership``, the writes to all threads need ``fence``. ``run`` is that of a bound checkpointer."""
         self.connection = connection
         self.ownership = ownership
+        self.fence = fence
+        self.run = run
         self._namespace = connection.namespace
         self._path = f"/v1/{quote(connection.namespace.name, safe='')}"
 
     async def unpack(self, body: Mapping[str, Any]) -> bytes:
         if "data" in body:
             return zlib.decompress(a2b_base64(body["data"]))
-        return zlib.decompress(b"".join(await items(self._namespace.stream(body["stream"]).read(live=False))))
+        return zlib.decompress(await self._read_stream(body["stream"]))
+
+    async def _read_stream(self, id: str) -> bytes:
+        return b"".join(await items(self._namespace.stream(id).read(live=False)))
 
     async def write(self, thread_id: str, operations: Sequence[Operation]) -> int:
         """Returns the commit position. No earlier write that was cancelled or has failed is applied after this one."""
         self.connection.min_seq = None
         writer, prefix = self.connection.writer, thread_prefix(thread_id)
         try:
-            lease = await self.ownership.lease_for(thread_id) if self.ownership else None
+            lease = await self.ownership.lease_for(thread_id) if self.ownership else self.fence
             await writer.settle(prefix)
             return await writer.batch(prefix, operations, lease, is_checked=True)
         except (FenceStaleError, LeaseLostError) as error:
@@ -87,7 +108,21 @@ class ThreadObjects:
         )
 
     async def delete_stream(self, thread_id: str, id: str) -> None:
+        """Deletes a stream whose object was deleted, and its marker.
+
+        A rewind can restore that object until the stream is gone, and the deletion of a stream takes no condition. In
+        that case, this stores the content again. A later rewind finds no stream, and skips the thread.
+        """
         with suppress(NotFoundError):
-            await result(self._namespace.stream(id).delete())
+            content = await self._read_stream(id)
+            await self.drop_stream(id)
+            for one in await self.connection.query({"prefix": thread_prefix(thread_id), "fields": ["stream"]}):
+                if one.body and one.body.get("stream") == id:
+                    return await self.upload({id: content}, one.ttl_seconds)
         with suppress(NotFoundError):
             await self.write(thread_id, [{"op": "delete", "id": stream_prefix(thread_id) + id}])
+
+    async def drop_stream(self, id: str) -> None:
+        """Deletes only the stream."""
+        with suppress(NotFoundError):
+            await result(self._namespace.stream(id).delete())

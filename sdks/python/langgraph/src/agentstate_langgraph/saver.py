@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator, Awaitable, Iterable, Iterator, Mappin
 from contextlib import suppress
 from datetime import datetime
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
-from agentstate import AsyncClient, Client, Erasure, Fence
+from agentstate import AsyncClient, AsyncRunContext, Client, Erasure, Fence, RunContext
 from agentstate.adapters import NamespaceScope, ScopedStore
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import (
@@ -58,6 +58,13 @@ from ._thread_objects import CONFLICTS, ThreadObjects
 from ._values import Serialized
 from ._versions import next_version, storable
 
+_Saver = TypeVar("_Saver", bound="AgentStateSaver")
+
+
+class _Token(NamedTuple):
+    key: str
+    token: int
+
 
 class _Tenant(NamedTuple):
     """The parts of a saver that belong to one namespace."""
@@ -66,6 +73,23 @@ class _Tenant(NamedTuple):
     checkpoints: Checkpoints
     backfill: Backfill
     written: WrittenMessages
+    by_token: dict[int, Checkpoints]
+    """The checkpoints of the latest tenancy. Concurrent writes must share them to share a commit."""
+
+    def checkpoints_of(self, objects: ThreadObjects) -> Checkpoints:
+        shared = self.checkpoints.changes.summaries
+        return Checkpoints(Changes(Summaries(objects, shared.expiry, shared.own_type)), self.checkpoints.recent)
+
+    def fenced_by(self, fence: Fence) -> _Tenant:
+        if self.checkpoints.objects.ownership:
+            return self
+        if (checkpoints := self.by_token.get(fence.token)) is None:
+            # The state of a run must not refer to that run, or neither is ever collected.
+            plain = _Token(fence.key, fence.token)
+            checkpoints = self.checkpoints_of(ThreadObjects(self.connection, fence=plain))
+            self.by_token.clear()
+            self.by_token[fence.token] = checkpoints
+        return self._replace(checkpoints=checkpoints)
 
 
 class AgentStateSaver(Openable, ScopedStore, BaseCheckpointSaver[Any]):
@@ -107,11 +131,11 @@ class AgentStateSaver(Openable, ScopedStore, BaseCheckpointSaver[Any]):
             def describe(found: Found) -> Awaitable[Description]:
                 return self._with_scope(self._tenants.bound_to(name, tenant))._describe(found)
 
-            tenant = _Tenant(connection, checkpoints, Backfill(checkpoints, describe), WrittenMessages())
+            tenant = _Tenant(connection, checkpoints, Backfill(checkpoints, describe), WrittenMessages(), {})
             return tenant
 
         self._tenants: NamespaceScope[_Tenant] = NamespaceScope(
-            namespace, create, subject="checkpointer", shared=shared
+            namespace, create, subject="checkpointer", shared=shared, fenced=_Tenant.fenced_by
         )
         self._observer: Observer | None = None
 
@@ -137,6 +161,20 @@ class AgentStateSaver(Openable, ScopedStore, BaseCheckpointSaver[Any]):
     def _is_opaque(self) -> bool:
         """Any other serializer may encrypt."""
         return type(self.serde) is not JsonPlusSerializer
+
+    def for_run(self: _Saver, run: RunContext | AsyncRunContext) -> _Saver:
+        """Returns this checkpointer for a run. With a pattern, the result uses the run's namespace, in any context.
+
+        In that namespace, it writes only while the run's lease is held, and then raises ``StaleWriteOwnerError``.
+        Raises ``RunFailed`` if the run is outside the pattern, or would share a namespace with other tenants.
+        """
+        saver = super().for_run(run)
+        tenant = saver._tenant
+        if tenant.connection.namespace.name != run.namespace or tenant.checkpoints.objects.ownership:
+            return saver
+        saver = copy.copy(saver)
+        saver._checkpoints = tenant.checkpoints_of(ThreadObjects(tenant.connection, fence=run.lease, run=run))
+        return saver
 
     def setup(self) -> Done:
         """Does nothing, because there are no tables to create. Code for the PostgreSQL checkpointer calls it."""
@@ -166,9 +204,8 @@ class AgentStateSaver(Openable, ScopedStore, BaseCheckpointSaver[Any]):
         saver = copy.copy(self)
         # A run sets the `min_seq` of this copy.
         connection = copy.copy(self._connection)
-        shared = self._checkpoints.changes.summaries
-        summaries = Summaries(ThreadObjects(connection, ownership), shared.expiry, shared.own_type)
-        saver._checkpoints = Checkpoints(Changes(summaries), self._checkpoints.recent)
+        objects = ThreadObjects(connection, ownership, run=self._tenants.bound_run)
+        saver._checkpoints = self._tenant.checkpoints_of(objects)
         return saver
 
     def check_write_ownership(self) -> None:

@@ -13,7 +13,7 @@ import { Output } from './output.js';
 import { Position } from './position.js';
 import { RUN, Steps } from './steps.js';
 import { Tasks } from './tasks.js';
-import { checkSaver, separateCaches, withStore } from './tenants.js';
+import { checkSaver, separateCaches, tenantConfig, withStore } from './tenants.js';
 import { type Interrupt, isEdit, Thread, UnreadableState } from './thread.js';
 import { Timeouts } from './timeouts.js';
 import { ToolErrors } from './tool-errors.js';
@@ -44,14 +44,14 @@ export class Attempt {
     private readonly modes: readonly string[],
   ) {
     checkSaver(saver, run);
-    const fenced = saver.forRun(run).fencedBy(run.thread, run.lease);
+    const fenced = saver.forRun(run).injected().fencedBy(run.thread, run.lease);
     // The claim is later than all writes of earlier attempts and runs.
     fenced.readFrom(run.lease.token);
     this.tasks = new Tasks(run, this.root);
     this.steps = new Steps(run, this.tasks, modes.length > 0);
     this.output = new Output(run, this.steps);
     this.thread = new Thread(graph, this.steps.observe(fenced), run);
-    if (run.pattern !== undefined) separateCaches(this.thread.graph);
+    if (run.pattern !== undefined) separateCaches();
     this.timeouts = new Timeouts(this.thread.graph, this.tasks, this.steps);
   }
 
@@ -120,7 +120,7 @@ export class Attempt {
     fork: object | undefined,
   ): Promise<{ interrupts: Interrupt[]; values: unknown }> {
     const { run, modes, steps, thread } = this;
-    const configurable = { thread_id: run.thread, ...fork };
+    const configurable = { thread_id: run.thread, ...fork, ...tenantConfig(run) };
     const streaming = new AbortController();
     const abort = (): void => streaming.abort(run.signal.reason);
     if (run.signal.aborted) abort();

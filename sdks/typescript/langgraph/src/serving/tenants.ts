@@ -1,11 +1,15 @@
 // Keeps the tenants of a pool apart, although they share one graph.
 import { currentRun, type RunContext, RunFailed } from '@agentstate/client';
+import type { RunnableConfig } from '@langchain/core/runnables';
 import { Pregel as AnyGraph } from '@langchain/langgraph/pregel';
 import { BaseCache, type CacheFullKey, type CacheNamespace } from '@langchain/langgraph-checkpoint';
 import { START_METHOD } from '../private-names.js';
 import type { AgentStateSaver } from '../saver.js';
 import { AgentStateStore } from '../store.js';
 import type { Pregel } from './thread.js';
+
+/** With the two underscores, LangGraph copies it into no metadata. */
+const TENANT = '__agentstate_tenant';
 
 /** The lease of a run fences only the writes in its own namespace, so not even a `shared` checkpointer may use another. */
 export function checkSaver({ namespace }: AgentStateSaver, run: RunContext): void {
@@ -17,51 +21,52 @@ export function checkSaver({ namespace }: AgentStateSaver, run: RunContext): voi
 /** Adds the store of the run. That checks it before the graph starts, because a tool would pass that error to the model. */
 export function withStore<Config extends object>(config: Config, graph: Pregel, run: RunContext): Config {
   const { store = graph.store } = config as Pick<Pregel, 'store'>;
-  return store instanceof AgentStateStore ? { ...config, store: store.forRun(run) } : config;
+  return store instanceof AgentStateStore ? { ...config, store: store.forRun(run).injected() } : config;
 }
 
-/** LangGraph ignores a cache in the config, so this replaces those of the graphs. Outside a pool, they work as before. */
-export function separateCaches(root: Pregel): void {
-  separateCache(root);
-  for (const [, subgraph] of root.getSubgraphs(undefined, true)) separateCache(subgraph);
-  followInvokedGraphs();
+/** Returns the entries of `configurable` that name the tenant, also in the async context of another run. */
+export function tenantConfig(run: RunContext | undefined): { [TENANT]?: string } {
+  if (run?.pattern === undefined) return {};
+  // A removal or a rewind changes the token, so no later run finds the earlier entries.
+  return { [TENANT]: `${encodeURIComponent(run.namespace)}/${run.tenancy?.token ?? ''}/` };
 }
 
-function separateCache(graph: Pick<Pregel, 'cache'>): void {
-  if (graph.cache && !(graph.cache instanceof TenantCache))
-    Object.assign(graph, { cache: new TenantCache(graph.cache) });
+interface CachingGraph {
+  readonly cache?: BaseCache | undefined;
+  withConfig(config: RunnableConfig): object;
 }
 
-let followsInvokedGraphs = false;
+let separatesCaches = false;
 
-/** No list has the graphs that nodes invoke themselves, and no hook gets them. Each invocation passes this method. */
-function followInvokedGraphs(): void {
-  if (followsInvokedGraphs) return;
-  followsInvokedGraphs = true;
+/** Each graph uses its own cache, and ignores one in the config. No hook gets a graph that a node invokes, but all pass this method. */
+export function separateCaches(): void {
+  if (separatesCaches) return;
+  separatesCaches = true;
   const graphs = AnyGraph.prototype as Record<typeof START_METHOD, (...given: never[]) => unknown>;
-  const stream = graphs[START_METHOD];
-  graphs[START_METHOD] = function (this: Pick<Pregel, 'cache'>, ...given: never[]): unknown {
-    if (currentRun()?.pattern !== undefined) separateCache(this);
-    return stream.apply(this, given);
+  const stream = graphs[START_METHOD] as (input: unknown, config?: RunnableConfig) => unknown;
+  graphs[START_METHOD] = function (this: CachingGraph, input: unknown, config?: RunnableConfig): unknown {
+    // The config comes first, because the async context can be that of another run.
+    const prefix =
+      (config?.configurable?.[TENANT] as string | undefined) ?? tenantConfig(currentRun())[TENANT];
+    if (!this.cache || prefix === undefined) return stream.call(this, input, config);
+    const graph = Object.assign(this.withConfig({}), { cache: new TenantCache(this.cache, prefix) });
+    return stream.call(graph, input, config);
   };
-}
-
-/** Empty outside a pool. */
-function tenantPrefix(): string {
-  const run = currentRun();
-  return run?.pattern === undefined ? '' : `${encodeURIComponent(run.namespace)}/`;
 }
 
 /** LangGraph's key of a node's result has only its input. This adds the tenant, and keeps `clearCache` working. */
 class TenantCache extends BaseCache {
-  constructor(private readonly cache: BaseCache) {
+  constructor(
+    private readonly cache: BaseCache,
+    private readonly prefix: string,
+  ) {
     super(cache.serde);
   }
 
   async get(keys: CacheFullKey[]): Promise<{ key: CacheFullKey; value: unknown }[]> {
     const found = await this.cache.get(keys.map((key) => this.keyOf(key)));
     return found.map(({ key: [names, key], value }) => ({
-      key: [names, key.slice(tenantPrefix().length)],
+      key: [names, key.slice(this.prefix.length)],
       value,
     }));
   }
@@ -75,6 +80,6 @@ class TenantCache extends BaseCache {
   }
 
   private keyOf([names, key]: CacheFullKey): CacheFullKey {
-    return [names, tenantPrefix() + key];
+    return [names, this.prefix + key];
   }
 }

@@ -25,7 +25,7 @@ from .output import Output
 from .position import Position, is_edit, own_position, position_of
 from .steps import RUN, Steps
 from .tasks import STORED_GRAPHS, CallSections
-from .tenants import separate_caches
+from .tenants import injected, separate_caches, tenant_config
 from .thread import Thread, UnreadableState
 
 _LOG = logging.getLogger("agentstate")
@@ -36,15 +36,15 @@ _SAFE_PATTERN = "LangGraph applies the answer even then; compute the value in an
 
 class Attempt:
     def __init__(self, graph: Any, run: RunContext | AsyncRunContext, modes: Set[str]) -> None:
-        saver: AgentStateSaver = graph.checkpointer.for_run(run)
+        saver: AgentStateSaver = injected(graph.checkpointer, run)
         if (namespace := saver._connection.namespace.name) != run.namespace:
             problem = f"the checkpointer uses the namespace {namespace!r}"
             problem += f"; use {run.pattern or run.namespace!r}, as the runs"
             raise RunFailed(problem) if run.pattern else ValueError(problem)
         # This checks the store before the graph starts, because a tool would pass the error to the model.
-        store = graph.store.for_run(run) if isinstance(graph.store, AgentStateStore) else graph.store
+        store = injected(graph.store, run) if isinstance(graph.store, AgentStateStore) else graph.store
         if run.pattern:
-            separate_caches(graph)
+            separate_caches()
         self._run = run
         self._modes = modes
         self._steps = Steps(run)
@@ -120,7 +120,7 @@ class Attempt:
         run, modes = self._run, self._modes
         config = {
             **given,
-            "configurable": {**given.get("configurable", {}), "thread_id": run.thread, **fork},
+            "configurable": {**given.get("configurable", {}), "thread_id": run.thread, **fork, **tenant_config(run)},
             "metadata": {**given.get("metadata", {}), RUN: run.key},
         }
         chunks = self._thread.call(

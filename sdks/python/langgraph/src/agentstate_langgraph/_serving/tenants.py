@@ -1,65 +1,86 @@
 """Keeps the tenants of a pool apart, although they share one graph."""
 
+import copy
 import functools
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import quote
 
-from agentstate import current_run
-from agentstate.adapters import wrap_in_sections
+from agentstate import AsyncRunContext, RunContext, current_run
+from agentstate.adapters import ScopedStore
+from langchain_core.runnables import RunnableConfig, ensure_config
 from langgraph.cache.base import BaseCache, FullKey, Namespace
+from langgraph.pregel import Pregel
+
+Store = TypeVar("Store", bound=ScopedStore)
+
+# With the two underscores, LangGraph copies it into no metadata.
+_TENANT = "__agentstate_tenant"
 
 
-def separate_caches(root: Any) -> None:
-    """A subgraph uses its own cache, so this replaces those of all graphs. Outside a pool, their keys stay the same."""
-    for graph in [root, *(subgraph for _, subgraph in root.get_subgraphs(recurse=True))]:
-        _separate_cache(graph)
-    _follow_invoked_graphs()
+def injected(store: Store, run: RunContext | AsyncRunContext) -> Store:
+    """Binds a store or a checkpointer that the nodes get. A library may keep it for the runs of other tenants."""
+    bound = store.for_run(run)
+    return bound._with_scope(bound._tenants.injected())
 
 
-def _separate_cache(graph: Any) -> None:
-    if (cache := getattr(graph, "cache", None)) is not None and not isinstance(cache, _TenantCache):
-        graph.cache = _TenantCache(cache)
+def tenant_config(run: RunContext | AsyncRunContext | None) -> dict[str, str]:
+    """Returns the entries of ``configurable`` that name the tenant, also in a thread without the run's context."""
+    if run is None or not run.pattern:
+        return {}
+    # A removal or a rewind changes the token, so no later run finds the earlier entries.
+    tenancy = getattr(run, "tenancy", None)
+    return {_TENANT: f"{quote(run.namespace, safe='')}/{tenancy.token if tenancy else ''}/"}
 
 
 @functools.cache
-def _follow_invoked_graphs() -> None:
-    """``get_subgraphs`` misses a graph that a node creates or selects, and no hook gets it."""
-
-    def stream(original: Callable[..., Any], self: Any, *args: Any, **named: Any) -> Any:
-        if (run := current_run()) and run.pattern:
-            _separate_cache(self)
-        return original(self, *args, **named)
-
+def separate_caches() -> None:
+    """Each graph uses its own cache. No hook gets a graph that a node invokes, but all pass these methods."""
     for name in ("stream", "astream"):
-        wrap_in_sections(f"langgraph.pregel.Pregel.{name}", stream, "tenants share the cache of an invoked graph")
+        setattr(Pregel, name, _with_tenant_cache(getattr(Pregel, name)))
 
 
-def _own_key(key: FullKey) -> FullKey:
-    run = current_run()
-    return (key[0], f"{quote(run.namespace, safe='')}/{key[1]}") if run and run.pattern else key
+def _with_tenant_cache(original: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(original)
+    def stream(self: Any, input: Any, config: RunnableConfig | None = None, **options: Any) -> Any:
+        if self.cache is not None and (prefix := _prefix_for(config)):
+            self = copy.copy(self)
+            self.cache = _TenantCache(self.cache, prefix)
+        return original(self, input, config, **options)
+
+    return stream
+
+
+def _prefix_for(config: RunnableConfig | None) -> str | None:
+    """The config comes first, because the context can be that of another run."""
+    prefix: str | None = ensure_config(config)["configurable"].get(_TENANT)
+    return prefix or tenant_config(current_run()).get(_TENANT)
 
 
 class _TenantCache(BaseCache[Any]):
     """LangGraph's key of a node's result has only its input. This adds the tenant, and ``clear_cache`` still works."""
 
-    def __init__(self, cache: BaseCache[Any]) -> None:
+    def __init__(self, cache: BaseCache[Any], prefix: str) -> None:
         super().__init__(serde=cache.serde)
         self._cache = cache
+        self._prefix = prefix
+
+    def _own_key(self, key: FullKey) -> FullKey:
+        return key[0], self._prefix + key[1]
 
     def get(self, keys: Sequence[FullKey]) -> dict[FullKey, Any]:
-        given = {_own_key(key): key for key in keys}
+        given = {self._own_key(key): key for key in keys}
         return {given[key]: value for key, value in self._cache.get([*given]).items()}
 
     async def aget(self, keys: Sequence[FullKey]) -> dict[FullKey, Any]:
-        given = {_own_key(key): key for key in keys}
+        given = {self._own_key(key): key for key in keys}
         return {given[key]: value for key, value in (await self._cache.aget([*given])).items()}
 
     def set(self, pairs: Mapping[FullKey, tuple[Any, int | None]]) -> None:
-        self._cache.set({_own_key(key): entry for key, entry in pairs.items()})
+        self._cache.set({self._own_key(key): entry for key, entry in pairs.items()})
 
     async def aset(self, pairs: Mapping[FullKey, tuple[Any, int | None]]) -> None:
-        await self._cache.aset({_own_key(key): entry for key, entry in pairs.items()})
+        await self._cache.aset({self._own_key(key): entry for key, entry in pairs.items()})
 
     def clear(self, namespaces: Sequence[Namespace] | None = None) -> None:
         self._cache.clear(namespaces)
