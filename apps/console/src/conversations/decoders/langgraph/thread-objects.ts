@@ -1,6 +1,7 @@
 // Reads the objects of one thread; see sdks/typescript/langgraph/FORMAT.md. The adapter's own reader needs Node.
 import { Unzlib } from 'fflate';
 import type { Namespace, StoredObject } from '#client';
+import { Sha256 } from '../../../../../../sdks/typescript/client/src/streams/digest.js';
 import { size } from '../../../values/format';
 import { at, listAt, numberAt, textAt } from '../../fields';
 import { decoding, deserialize, orPlaceholder, placeholderOf, Unreadable } from './serialized';
@@ -16,6 +17,7 @@ const LIMIT_BYTES = 128_000_000;
 /** zlib expands data up to 1,032 times, so the limit is checked at least every 17 MB. */
 const SLICE_BYTES = 16_384;
 const SEGMENT_CHARACTERS = 100;
+const DIGEST_CHARACTERS = 22;
 /** Most reads need only the newest checkpoint and its writes. */
 const FIRST_PAGE_OBJECTS = 16;
 const PAGE_OBJECTS = 300;
@@ -103,7 +105,7 @@ export class ThreadObjects {
   }
 
   private async join(checkpoint: StoredObject, layout: unknown, tailStart: number): Promise<unknown> {
-    const folder = await this.folderOf(checkpoint, layout);
+    const folder = this.folderOf(checkpoint, layout);
     const parts = listAt(layout, 'parts');
     const pieces = [fromBase64(textAt(layout, 'head') ?? '')];
     for (const [index, part] of (
@@ -116,14 +118,9 @@ export class ThreadObjects {
     return deserialize(textAt(layout, 'type') ?? '', concatenated(pieces));
   }
 
-  /** A long name is stored as its digest. Browsers offer SHA-256 only on HTTPS, so this searches for a part instead. */
-  private async folderOf(checkpoint: StoredObject, layout: unknown): Promise<string> {
+  private folderOf(checkpoint: StoredObject, layout: unknown): string {
     const values = `${this.prefix}v/${scopeOf(checkpoint)}/`;
     const name = decoding(() => escaped(textAt(layout, 'channel') ?? ''));
-    const part = textAt(layout, 'parts', 0, 0);
-    if (part && name.length > SEGMENT_CHARACTERS)
-      for await (const { id } of this.namespace.query({ prefix: `${values}+`, fields: [] }))
-        if (id.endsWith(`/${part}`)) return id.slice(0, -part.length);
     return `${values}${name}/`;
   }
 
@@ -225,9 +222,22 @@ export function checkFormat({ id, body }: StoredObject): void {
     throw new Unreadable(`${id} has an unknown format. Upgrade AgentState to read it.`);
 }
 
-/** The form of a short name in an id. */
-export const escaped = (name: string): string =>
-  encodeURIComponent(name).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
+/** The form of a name in an id. A long name becomes `+` and its digest. */
+export function escaped(name: string): string {
+  const text = encodeURIComponent(name).replace(
+    /[!'()*]/g,
+    (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`,
+  );
+  return text.length > SEGMENT_CHARACTERS ? `+${digestOf(text)}` : text;
+}
+
+/** Browsers offer SHA-256 only on HTTPS, so this uses that of the client. */
+function digestOf(text: string): string {
+  const hash = new Sha256();
+  hash.update(new TextEncoder().encode(text));
+  const bytes = hash.digest().replace(/../g, (hex) => String.fromCharCode(parseInt(hex, 16)));
+  return btoa(bytes).slice(0, DIGEST_CHARACTERS).replaceAll('+', '-').replaceAll('/', '_');
+}
 
 /** Ids have the form `thread/{thread}/c/{graph}/{checkpoint}!`. */
 export const prefixOf = ({ id }: StoredObject): string => `${id.split('/', 2).join('/')}/`;
