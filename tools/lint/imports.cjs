@@ -92,6 +92,10 @@ const programs = [
       '^apps/server/src/run\\.ts$',
       // `agentstate --version` prints the version that a node reports, without loading the server.
       '^apps/server/src/config/version\\.ts$',
+      // `agentstate workers` removes the secrets of a node from the environment of its processes.
+      '^apps/server/src/config/variables\\.ts$',
+      // The console derives ids from digests, and browsers offer SHA-256 only on HTTPS.
+      '^sdks/typescript/client/src/streams/digest\\.ts$',
       '^package\\.json$',
     ),
   ),

@@ -71,12 +71,16 @@ export async function listRuns(
 export type Available<Result> = Result & { readonly problem?: ApiError };
 
 /** Like {@link listRuns}, but during an outage it resolves with one page of the available groups. */
-export function listAvailableRuns(...args: Parameters<typeof listRuns>): Promise<Available<Page<ListedRun>>> {
-  return listRuns(...args).catch((error: unknown) => ({
-    items: partOf<ListedRun[]>(error, 'runs'),
-    nextCursor: (error as ApiError).problem['next_cursor'] as string | undefined,
-    problem: error as ApiError,
-  }));
+export async function listAvailableRuns(
+  ...args: Parameters<typeof listRuns>
+): Promise<Available<Page<ListedRun>>> {
+  try {
+    return await listRuns(...args);
+  } catch (error) {
+    const { runs, next_cursor: nextCursor } = partsOf(error);
+    if (!runs) throw error;
+    return { items: runs, nextCursor, problem: error as ApiError };
+  }
 }
 
 export async function summarizeRuns(client: Client, pattern: string): Promise<Available<RunSummary>> {
@@ -84,12 +88,17 @@ export async function summarizeRuns(client: Client, pattern: string): Promise<Av
   try {
     return (await client.request('GET', path)).json as RunSummary;
   } catch (error) {
-    return { ...partOf<RunSummary>(error, 'summary'), problem: error as ApiError };
+    const { summary } = partsOf(error);
+    if (!summary) throw error;
+    return { ...summary, problem: error as ApiError };
   }
 }
 
-/** Throws an error that has no such result. */
-function partOf<Part>(error: unknown, field: 'runs' | 'summary'): Part {
-  if (error instanceof ApiError && field in error.problem) return error.problem[field] as Part;
-  throw error;
+/** The results of the available groups, in the error of a list or a summary. */
+interface Parts {
+  readonly runs?: ListedRun[];
+  readonly next_cursor?: string;
+  readonly summary?: RunSummary;
 }
+
+const partsOf = (error: unknown): Parts => (error instanceof ApiError ? (error.problem as Parts) : {});
