@@ -58,3 +58,9 @@ test('failed starts delay other tenants only if several fail in a row', () => {
   backoff.succeeded('e');
   expect([backoff.mayStart('d', 0), backoff.mayStart('a', 0)]).toEqual([true, false]);
 });
+
+test('tenants that keep failing delay no other', () => {
+  const backoff = new Backoff();
+  for (const nowMs of [0, 100_000]) for (let at = 0; at < 12; at++) backoff.failed(`broken ${at}`, nowMs);
+  expect(backoff.mayStart('healthy', 100_000)).toBe(true);
+});
