@@ -2,14 +2,14 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import type { Readable } from 'node:stream';
+import type { Readable, Writable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { stripVTControlCharacters } from 'node:util';
 import type { Terminal } from '../terminal';
 
 /** The time between SIGTERM and SIGKILL. The SDKs' own shutdown takes up to 20 seconds. */
 const KILL_AFTER_MS = 30_000;
-const EXIT_CHECK_MS = 25;
+const CHECK_MS = 25;
 /** Kills a process group when its input ends. The system ends that input even if the launcher is killed. */
 const GUARD = 'read -r line; kill -s KILL -- "-$0"';
 
@@ -42,8 +42,8 @@ export function startChild(
   guard.once('error', ({ message }) =>
     terminal.err(`${label}: its process can outlive a killed launcher (${message})\n`),
   );
-  labelLines(child.stdout, label, (line) => terminal.out(line));
-  labelLines(child.stderr, label, (line) => terminal.err(line));
+  labelLines(child.stdout, process.stdout, label, (line) => terminal.out(line));
+  labelLines(child.stderr, process.stderr, label, (line) => terminal.err(line));
 
   let killMs = Infinity;
   let killing: NodeJS.Timeout | undefined;
@@ -61,7 +61,7 @@ export function startChild(
     terminate();
     // A wrapper, such as `npm start`, can exit before the worker. A zombie stays in the group, but has closed its output.
     const hasMembers = (): boolean => hasOutput && performance.now() < killMs && signalGroup(pid, 0);
-    do await delay(EXIT_CHECK_MS);
+    do await delay(CHECK_MS);
     while (hasMembers());
     isRunning = false;
     clearTimeout(killing);
@@ -72,10 +72,20 @@ export function startChild(
   return { ended: end(), terminate };
 }
 
-function labelLines(input: Readable, label: string, write: (line: string) => void): void {
+/** A slow reader of `output` slows the process down, as it would without the launcher. */
+function labelLines(input: Readable, output: Writable, label: string, write: (line: string) => void): void {
   // The terminal would show tabs and colors as escapes.
   const plain = (line: string): string => stripVTControlCharacters(line).replaceAll('\t', '    ');
   createInterface({ input, crlfDelay: Infinity }).on('line', (line) => write(`${label} | ${plain(line)}\n`));
+  const resumeWhenDrained = (): void => {
+    if (output.writableNeedDrain) setTimeout(resumeWhenDrained, CHECK_MS).unref();
+    else input.resume();
+  };
+  input.on('data', () => {
+    if (!output.writableNeedDrain) return;
+    input.pause();
+    resumeWhenDrained();
+  });
 }
 
 /** Returns whether the group has a process. */
