@@ -8,7 +8,7 @@ import {
   withClient,
   withEndpointOptions,
 } from '../client/connection';
-import { CommandFailure, type Terminal, UsageError } from '../terminal';
+import { CommandFailure, ExitCode, type Terminal, UsageError } from '../terminal';
 import { durationSeconds } from '../token/duration';
 import { withoutSecrets } from './child-environment';
 import { Launcher } from './launcher';
@@ -146,7 +146,9 @@ async function checkToken(client: Client, needed: readonly string[]): Promise<nu
 async function untilStopped(launcher: Launcher, validMs: number, terminal: Terminal): Promise<void> {
   let signals = 0;
   const onSignal = (): void => {
-    if (++signals > 1) return launcher.abort();
+    // The end of the launcher kills its processes.
+    if (++signals > 2) process.exit(ExitCode.failure);
+    if (signals > 1) return launcher.abort();
     terminal.err('agentstate: waiting for the running runs; repeat the signal to end them\n');
     launcher.stop();
   };
