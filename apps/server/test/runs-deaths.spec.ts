@@ -40,6 +40,16 @@ it('gives a worker one suspect at a time, after three deaths in a row', async ()
   expect(await claim(1, { wait_seconds: 20 })).toMatchObject([{ suspect: true }]);
 });
 
+it('lets postponed suspects become due one after another', async () => {
+  const ids = ['a', 'b', 'c', 'd', 'e', 'f'];
+  await sendAll(...ids);
+  await die(await claim(1, { max_attempts: 2 }));
+  await claim(0, { max_attempts: 2 });
+  const queues = await Promise.all(ids.map((id) => api.object('GET', `queue/${id}`)));
+  const times = queues.map((queue) => queue.json<{ not_before: string }>().not_before);
+  expect(new Set(times).size).toBeGreaterThan(1);
+});
+
 it('makes the last attempt after a death alone', async () => {
   await sendAll('a', 'b');
   await die(await claim(1, { max_attempts: 2 }));

@@ -1,5 +1,4 @@
 // The ends of attempts. Each releases the lease of the thread.
-import { encodeUtf8 } from '#codec';
 import { type AttemptEnd, LIMITS } from '#contracts';
 import { announce } from './events';
 import { idled, leftIdle, resumed, withEachAnswer } from './stays';
@@ -77,6 +76,5 @@ function replayDelayMs(threads: Threads, run: StoredRun, firstMs: number): numbe
 
 /** A share of 50 to 100% spreads the next attempts of runs that ended together. */
 function withJitter({ commit }: Threads, fullMs: number, seed: string): number {
-  const random = parseInt(commit.state.digest(encodeUtf8(seed)).slice(0, 4), 16) / 0x1_0000;
-  return Math.ceil((fullMs * (1 + random)) / 2);
+  return Math.ceil((fullMs * (1 + commit.shareOf(seed))) / 2);
 }

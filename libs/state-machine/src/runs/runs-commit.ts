@@ -1,4 +1,4 @@
-import { decodeUtf8, encodeCommand, viewCommand, type WriteView } from '#codec';
+import { decodeUtf8, encodeCommand, encodeUtf8, viewCommand, type WriteView } from '#codec';
 import type {
   ChangeBatch,
   CommitSeq,
@@ -195,6 +195,11 @@ export class RunsCommit {
   /** Makes the readers of a stream read it again. */
   wakeReaders(id: string): void {
     this.streams.set(id, undefined);
+  }
+
+  /** Returns a number from 0 to below 1 that looks random, and is the same on all replicas. */
+  shareOf(seed: string): number {
+    return parseInt(this.state.digest(encodeUtf8(seed)).slice(0, 4), 16) / 0x1_0000;
   }
 
   *finish(): Steps<readonly ChangeBatch[]> {

@@ -11,7 +11,7 @@ const SUSPECT_DEATHS = 3;
 /** An idle run survives this many deaths in a row, even if it has fewer attempts. */
 const IDLE_DEATHS = 5;
 const FIRST_DELAY_MS = 500;
-const LONGEST_DELAY_MS = 30_000;
+const LONGEST_DELAY_MS = 16_000;
 
 /** The open claim of a frozen worker takes back its own idle run. That costs no attempt, unless it happens again. */
 export const hasDiedWorking = (run: StoredRun): boolean => run.status === 'running' && !run.stay?.was_asleep;
@@ -49,11 +49,17 @@ export class Suspects {
     return !this.hasRoom && this.isSuspect(run);
   }
 
-  /** Leaves a suspect to a later claim. The delay grows, because hundreds can wait for the same worker. */
+  /**
+   * Leaves a suspect to a later claim. The delay grows, because hundreds can wait for the same worker. It is spread, because
+   * of the suspects that become due together, that worker gets only one.
+   */
   postpone(run: StoredRun): void {
     const { threads } = this;
+    const { commit } = threads;
     const postponements = run.count('postponements');
-    const notBeforeMs = threads.commit.tsMs + Math.min(FIRST_DELAY_MS * 2 ** postponements, LONGEST_DELAY_MS);
+    const spreadMs = Math.min(FIRST_DELAY_MS * 2 ** postponements, LONGEST_DELAY_MS);
+    const notBeforeMs =
+      commit.tsMs + FIRST_DELAY_MS + Math.ceil(spreadMs * commit.shareOf(`${run.key} ${postponements}`));
     const counted = run.with({ postponements: postponements + 1 });
     threads.save(run.needsReplay ? counted.withStay({ replay_ms: notBeforeMs }) : counted);
     threads.setQueue(run.thread, { notBeforeMs });
