@@ -205,6 +205,18 @@ async def test_a_kept_store_serves_only_its_own_tenant(client):
         assert "get the store again in each run" in (await pool.turn("b", {"said": []})).error
 
 
+async def test_a_kept_store_is_refused_in_a_thread_that_has_only_the_config_of_another_tenant(client):
+    pool, stores = Pool(), []
+
+    def reflect(state: State, config, store: BaseStore):
+        stores.append(store)
+        Context().run(RunnableLambda(lambda key: stores[0].put(("notes",), key, {})).invoke, state["said"][-1], config)
+
+    async with pool.serving(client, run_graph(graph_with(reflect, client, pool))):
+        assert [(await pool.turn("a", {"said": [key]})).status for key in ("a1", "a2")] == ["done", "done"]
+        assert "get the store again in each run" in (await pool.turn("b", {"said": ["b1"]})).error
+
+
 async def test_only_a_store_that_a_run_has_created_works_in_the_context_of_another_tenant(client):
     pool, contexts = Pool(), []
     fixed = AgentStateStore(client, pool.prefix + "b")
@@ -219,7 +231,8 @@ async def test_only_a_store_that_a_run_has_created_works_in_the_context_of_anoth
         assert "the store uses the namespace" in (await pool.turn("b", "fixed")).error
 
 
-async def test_a_cache_takes_the_tenant_from_the_config_and_forgets_a_removed_one(client):
+@pytest.mark.parametrize("is_bound", [False, True])
+async def test_a_cache_takes_the_tenant_from_the_config_and_forgets_a_removed_one(client, is_bound):
     pool = Pool()
     inner = StateGraph(State).add_node(
         "look_up", lambda state: {"cached": state["said"][-1]}, cache_policy=CachePolicy(key_func=lambda state: "same")
@@ -227,7 +240,8 @@ async def test_a_cache_takes_the_tenant_from_the_config_and_forgets_a_removed_on
     cached = inner.add_edge(START, "look_up").compile(cache=InMemoryCache())
 
     def research(state: State, config):
-        return {"cached": Context().run(cached.invoke, state, config)["cached"]}
+        graph, given = (cached.with_config(config), None) if is_bound else (cached, config)
+        return {"cached": Context().run(graph.invoke, state, given)["cached"]}
 
     async def output(tenant, text):
         return (await pool.turn(tenant, {"said": [text]})).output["cached"]

@@ -33,6 +33,7 @@ export function tenantConfig(run: RunContext | undefined): { [TENANT]?: string }
 
 interface CachingGraph {
   readonly cache?: BaseCache | undefined;
+  readonly config?: RunnableConfig | undefined;
   withConfig(config: RunnableConfig): object;
 }
 
@@ -46,8 +47,9 @@ export function separateCaches(): void {
   const stream = graphs[START_METHOD] as (input: unknown, config?: RunnableConfig) => unknown;
   graphs[START_METHOD] = function (this: CachingGraph, input: unknown, config?: RunnableConfig): unknown {
     // The config comes first, because the async context can be that of another run.
-    const prefix =
-      (config?.configurable?.[TENANT] as string | undefined) ?? tenantConfig(currentRun())[TENANT];
+    const given = (config?.configurable?.[TENANT] ?? this.config?.configurable?.[TENANT]) as
+      string | undefined;
+    const prefix = given ?? tenantConfig(currentRun())[TENANT];
     if (!this.cache || prefix === undefined) return stream.call(this, input, config);
     const graph = Object.assign(this.withConfig({}), { cache: new TenantCache(this.cache, prefix) });
     return stream.call(graph, input, config);

@@ -49,7 +49,8 @@ class NamespaceScope(Generic[State]):
         self._is_bound = False
         self.bound_run: RunContext | AsyncRunContext | None = None
         """The run that ``for_run`` has bound it to."""
-        self._is_injected = False
+        self._caller_namespace: Callable[[], str | None] | None = None
+        """Set if a framework has injected the store."""
         self._creator = pool_run_in(name)
         """A run of this namespace that was in progress at the creation, as with ``namespace=run.namespace``."""
         # Also for a pattern, so that invalid options are refused at once.
@@ -73,8 +74,8 @@ class NamespaceScope(Generic[State]):
                 "in a run, use the result of its method for_run(run); "
                 f"outside a run, create one with a tenant's namespace, such as namespace={self._name[:-1] + 'acme'!r}"
             )
-        if self._is_injected:
-            self._refuse_kept_store()
+        if self._caller_namespace:
+            self._refuse_kept_store(self._caller_namespace)
         fence = None if self._is_bound or self._is_shared else self._fence_without_binding()
         return self._fenced(self._state, fence) if fence else self._state
 
@@ -92,18 +93,19 @@ class NamespaceScope(Generic[State]):
             state = self._state
         scope = self.bound_to(run.namespace, self._fenced(state, fence_of(run)))
         scope.bound_run = run
-        scope._is_injected = False
+        scope._caller_namespace = None
         return scope
 
-    def injected(self: Scope) -> Scope:
+    def injected(self: Scope, caller_namespace: Callable[[], str | None]) -> Scope:
         """Returns this bound scope for a store that a framework passes to the application, which may keep it.
 
-        After its run, the result is refused in the runs of other tenants.
+        After its run, the result is refused in the runs of other tenants. ``caller_namespace`` returns the tenant in a
+        thread that has the context of the framework, but not that of a run.
         """
         if self.bound_run is None:
             return self
         scope = copy.copy(self)
-        scope._is_injected = True
+        scope._caller_namespace = caller_namespace
         return scope
 
     def bound_to(self: Scope, namespace: str, state: Any) -> Scope:
@@ -136,12 +138,15 @@ class NamespaceScope(Generic[State]):
             self._refuse_other_tenant(run)
         return tenancy_of(user)
 
-    def _refuse_kept_store(self) -> None:
+    def _refuse_kept_store(self, caller_namespace: Callable[[], str | None]) -> None:
+        if not self.bound_run or is_in_progress(self.bound_run):
+            return
         run = current_run()
-        if run and run.namespace != self._name and self.bound_run and not is_in_progress(self.bound_run):
+        namespace = run.namespace if run else caller_namespace()
+        if namespace not in (None, self._name):
             raise RunFailed(
                 f"the {self._subject} belongs to a run in {self._name!r} that has ended, "
-                f"but this run is in {run.namespace!r}; get the {self._subject} again in each run, "
+                f"but this run is in {namespace!r}; get the {self._subject} again in each run, "
                 "and create the objects that keep it, such as a memory manager, within the run"
             )
 

@@ -4,7 +4,7 @@ import copy
 import functools
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from agentstate import AsyncRunContext, RunContext, current_run
 from agentstate.adapters import ScopedStore
@@ -21,7 +21,13 @@ _TENANT = "__agentstate_tenant"
 def injected(store: Store, run: RunContext | AsyncRunContext) -> Store:
     """Binds a store or a checkpointer that the nodes get. A library may keep it for the runs of other tenants."""
     bound = store.for_run(run)
-    return bound._with_scope(bound._tenants.injected())
+    return bound._with_scope(bound._tenants.injected(_namespace_of_config))
+
+
+def _namespace_of_config() -> str | None:
+    """Libraries pass LangChain's current config to their threads, as LangMem's executor does."""
+    prefix = _prefix_in(ensure_config())
+    return unquote(prefix.split("/")[0]) if prefix else None
 
 
 def tenant_config(run: RunContext | AsyncRunContext | None) -> dict[str, str]:
@@ -43,7 +49,7 @@ def separate_caches() -> None:
 def _with_tenant_cache(original: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(original)
     def stream(self: Any, input: Any, config: RunnableConfig | None = None, **options: Any) -> Any:
-        if self.cache is not None and (prefix := _prefix_for(config)):
+        if self.cache is not None and (prefix := _prefix_for(self.config, config)):
             self = copy.copy(self)
             self.cache = _TenantCache(self.cache, prefix)
         return original(self, input, config, **options)
@@ -51,9 +57,14 @@ def _with_tenant_cache(original: Callable[..., Any]) -> Callable[..., Any]:
     return stream
 
 
-def _prefix_for(config: RunnableConfig | None) -> str | None:
-    """The config comes first, because the context can be that of another run."""
-    prefix: str | None = ensure_config(config)["configurable"].get(_TENANT)
+def _prefix_in(config: RunnableConfig | None) -> str | None:
+    prefix: str | None = ((config or {}).get("configurable") or {}).get(_TENANT)
+    return prefix
+
+
+def _prefix_for(bound: RunnableConfig | None, given: RunnableConfig | None) -> str | None:
+    """A config of the call or of ``with_config`` comes first, because the context can be that of another run."""
+    prefix = next(filter(None, map(_prefix_in, (given, bound, ensure_config()))), None)
     return prefix or tenant_config(current_run()).get(_TENANT)
 
 
