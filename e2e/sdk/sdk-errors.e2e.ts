@@ -125,6 +125,17 @@ describe.each([0, 60])('with suspendAfterSeconds %i', (suspendAfterSeconds) => {
       expect(reported[0]).toBe('TypeError: no response');
     });
 
+    it('repeats in each try a call that fails before a stored fallback', async () => {
+      const run = await serve(({ once }) => {
+        const order = async (): Promise<unknown> => {
+          await once('card', effect('card', 9)).catch(() => once('wallet', effect('wallet')));
+          return effect('confirm', 1)();
+        };
+        return once('order', order, { retry: QUICK });
+      });
+      expect([run.status, calls]).toEqual(['done', ['card', 'wallet', 'confirm', 'card', 'confirm']]);
+    });
+
     it('does not ship in one try an order that an earlier try has refunded', async () => {
       const run = await serve(({ once }) => {
         const order = async (): Promise<unknown> => {

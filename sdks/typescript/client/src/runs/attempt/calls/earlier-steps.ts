@@ -54,6 +54,8 @@ export class EarlierSteps {
     if (this.version === undefined) return;
     const children = new Map(journal.notesOf('child').map((note) => [placeOf('child', note.name), note]));
     for (const place of nested) {
+      // An earlier try has made this call, so it is no other path, even if it has only failed.
+      this.started.add(place);
       const result = journal.results.get(place);
       const hints = result && isStoredEffect(result) ? result.replay : children.get(place);
       if (hints) this.add(place, hints);

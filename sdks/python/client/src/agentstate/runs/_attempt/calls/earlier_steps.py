@@ -68,6 +68,8 @@ class EarlierSteps:
             return
         children = {place_of("child", note["name"]): note for note in journal.notes_of("child")}
         for place in nested:
+            # An earlier try has made this call, so it is no other path, even if it has only failed.
+            self._started.add(place)
             result = journal.results.get(place)
             if hints := hints_of(result) if result and _is_stored_effect(result) else children.get(place):
                 self._add(place, hints)
