@@ -11,6 +11,8 @@ const HANDLERS = Number(process.env['HANDLERS'] ?? 6);
 const REPLACEMENTS = Math.ceil(HANDLERS / 8);
 /** Each retry gets past an outage. No script has this many. */
 const MAX_RETRIES = 40;
+/** With a version, an effect whose error was not stored is not called again after the clean-up of that error. */
+const DIVERGENCE = /the replay calls once "(.*?)" where an earlier attempt called \w+ "(.*?)"/;
 
 /** Its branch fails again in the second attempt, after the worker has reported the first error. */
 const REPEATED_STRAY_ERROR = [
@@ -73,7 +75,8 @@ async function chainOf(runs: Runs, run: Run, random: SeededStream, log: readonly
   const stored = log.filter((effect) => effect.run === run.id && effect.key === 'stored');
   let fromStep = random.chance(0.4) && stored.length > 0 ? random.pick(stored).name : undefined;
   while (chain.at(-1)!.status === 'failed' && chain.length <= MAX_RETRIES) {
-    const link = await successorOf(runs, chain.at(-1)!.id, fromStep);
+    const { id, error } = chain.at(-1)!;
+    const link = await successorOf(runs, id, DIVERGENCE.exec(error ?? '')?.[2] ?? fromStep);
     chain.push({ ...link, ...(await endOf(runs, link.id)) });
     fromStep = undefined;
   }
@@ -126,12 +129,18 @@ describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (see
         const failures = chain.flatMap(({ error }) => error ?? []);
         const isLost = (error: string): boolean =>
           !seen.has(error) && !failures.some((text) => text.includes(error));
+        const isExpected = (text: string): boolean => {
+          const [, heldBack] = (options.version && DIVERGENCE.exec(text)) || [];
+          if (heldBack)
+            return worker.sightings.some(({ error }) => error.startsWith(`${heldBack} is down (`));
+          return text.includes(' is down (') || (isKilled && text.includes('died'));
+        };
         const found = [
           ...repeatedEffects(log, chain),
           ...raised.flatMap(({ error }) =>
             isOwn(error) && isLost(error) ? `the error ${error} is lost` : [],
           ),
-          ...failures.filter((text) => !text.includes(' is down (') && !(isKilled && text.includes('died'))),
+          ...failures.filter((text) => !isExpected(text)),
           ...(chain.at(-1)!.status === 'done' ? [] : ['no retry has finished the run']),
         ];
         const retries = chain.slice(1).map(({ fromStep }) => fromStep ?? null);

@@ -137,7 +137,9 @@ const STEPS = {
       throw error;
     } finally {
       await perform(run, last).catch((error) => {
-        if (!(error instanceof RunInterrupted)) logError(first, 'caught');
+        // The error of a spawned branch replaces the first one, too.
+        if (!(error instanceof RunInterrupted) || error.message.includes('has ended'))
+          logError(first, 'caught');
         throw error;
       });
     }

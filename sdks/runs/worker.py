@@ -254,6 +254,11 @@ class Steps:
             except (Declined, agentstate.ChildRunError):
                 log_error(first, "caught")
                 raise
+            except agentstate.RunInterrupted as interruption:
+                # The error of a spawned branch replaces the first one, too.
+                if "has ended" in str(interruption):
+                    log_error(first, "caught")
+                raise
 
     async def step(self, name: str, function: Any) -> Any:
         return await result(self.run.once(name, plain(function)))

@@ -63,6 +63,6 @@ export function replayError(closing: Closing & { readonly as: 'divergence' | 'st
     );
   const deviation = actual === undefined ? 'has returned' : `calls ${actual}`;
   return new RunFailed(
-    `the replay ${deviation} where an earlier attempt called ${expected}; make the decision within once, or pass the error's class in its option errors`,
+    `the replay ${deviation} where an earlier attempt called ${expected}; make the decision within once, or pass the error's class in its option errors. To discard that earlier call, retry the run from its step`,
   );
 }

@@ -105,5 +105,6 @@ def replay_error(closing: Close) -> Exception:
     deviation = "has returned" if closing.actual is None else f"calls {closing.actual}"
     return RunFailed(
         f"the replay {deviation} where an earlier attempt called {closing.expected}; "
-        "make the decision within once, or pass the error's class in its option errors"
+        "make the decision within once, or pass the error's class in its option errors. "
+        "To discard that earlier call, retry the run from its step"
     )
