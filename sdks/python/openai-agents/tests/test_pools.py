@@ -90,3 +90,38 @@ async def test_the_handler_of_a_terminated_run_does_not_restore_an_erased_sessio
             await AgentStateSession(client, "chat", namespace=pool.prefix + "a").clear_session()
             with pytest.raises(ConflictError):
                 await session.add_items([{"role": "user", "content": "hi"}])
+
+
+async def session_of_done_run(client, pool):
+    sessions = []
+
+    async def handle(run):
+        sessions.append(AgentStateSession(client, run.thread, namespace=pool.pattern).for_run(run))
+
+    async with pool.serving(client, handle):
+        await pool.turn("a", None)
+    return sessions[0]
+
+
+async def test_the_session_of_a_done_run_erases_that_run_and_then_refuses_items():
+    async with AsyncClient() as client:
+        pool = Pool()
+        session = await session_of_done_run(client, pool)
+        runs = client.runs(pool.prefix + "a")
+        await session.erase()
+        while await runs.list():  # noqa: ASYNC110 - The erasure has no event.
+            await asyncio.sleep(0.02)
+        with pytest.raises(FenceStaleError):
+            await session.add_items([{"role": "user", "content": "hi"}])
+
+
+async def test_a_session_from_before_a_removal_stops_no_later_run():
+    async with AsyncClient() as client:
+        pool = Pool()
+        session = await session_of_done_run(client, pool)
+        await client.remove_namespace(pool.prefix + "a", wait=True)
+        runs = client.runs(pool.prefix + "a")
+        later = await runs.send(session.session_id, None)
+        with pytest.raises(FenceStaleError):
+            await session.clear_session()
+        assert (await runs.get(later.id)).status == "queued"

@@ -299,6 +299,23 @@ describe('in a pool', () => {
     await expect(session.addItems(items)).rejects.toMatchObject({ code: 'fence_stale' });
   });
 
+  it('erases its run once that is done, and then refuses items', async () => {
+    const [session, id] = await boundSession();
+    await client.runs(namespace).wait(id);
+    await session.erase();
+    await expect.poll(() => client.runs(namespace).list(), { timeout: 60_000 }).toEqual([]);
+    await expect(session.addItems(items)).rejects.toMatchObject({ code: 'fence_stale' });
+  });
+
+  it('stops no run that is later than the removal of its tenant', async () => {
+    const [session, id] = await boundSession();
+    await client.runs(namespace).wait(id);
+    await client.removeNamespace(namespace, { wait: true });
+    const later = await client.runs(namespace).send('s', null, { agent: 'unserved' });
+    await expect(session.clearSession()).rejects.toMatchObject({ code: 'fence_stale' });
+    expect(await client.runs(namespace).get(later.id)).toMatchObject({ status: 'queued' });
+  });
+
   it('is not restored by the handler of a terminated run', async () => {
     const [session] = await boundSession(new Promise(() => undefined));
     await open().clearSession();

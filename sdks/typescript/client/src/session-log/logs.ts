@@ -4,6 +4,7 @@ import type { Fence } from '../lease/fence.js';
 import type { Erasure, ErasureOptions } from '../erasure.js';
 import { IntegrityError, NotFoundError, PreconditionFailedError } from '../errors.js';
 import type { StoredObject } from '../objects.js';
+import { isInProgress } from '../runs/tenancy.js';
 import { wait } from '../transport/waiting.js';
 import { endRuns } from './end-runs.js';
 import { Expiry } from './expiry.js';
@@ -99,8 +100,12 @@ export class SessionLogs {
   }
 
   /** Calls {@link endRuns} for the thread of a session. */
-  endRuns(thread: string): Promise<string | undefined> {
-    return endRuns(this.client, this.objects.namespace.name, thread, this.objects.run);
+  async endRuns(thread: string): Promise<string | undefined> {
+    const { objects } = this;
+    const { run } = objects;
+    // A store that may no longer write must not end the later runs of its thread.
+    if (run) await objects.batch({ op: 'check', id: 'agentstate/absent', if_none_match: '*' });
+    return endRuns(this.client, objects.namespace.name, thread, run && isInProgress(run) ? run : undefined);
   }
 
   /** Deletes a log. */

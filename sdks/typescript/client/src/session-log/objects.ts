@@ -66,7 +66,7 @@ export class Objects {
     const { name } = this.namespace;
     const run = currentRun();
     const lease = this.lease ?? (run?.namespace === name ? run.lease : undefined);
-    const result = await fenced(lease, (fence) =>
+    const result = await this.fenced(lease, (fence) =>
       this.unsettled.send<Result>(route, id, body, {
         'x-actor': this.author,
         ...(fence && fenceHeaders(fence)),
@@ -75,28 +75,31 @@ export class Objects {
     if (client.position(name) !== undefined) client.saw(name, result.commit_seq);
     return result;
   }
-}
 
-/**
- * A run's write needs the lease until the handler has ended that run, and then only the tenancy. With the tenancy alone, a
- * worker that has lost its run could still append to a session, or restore an erased one.
- */
-async function fenced<Result>(
-  fence: RunFence | undefined,
-  write: (fence: Fence | undefined) => Promise<Result>,
-): Promise<Result> {
-  const { finished } = attempts();
-  const lease = fence?.run?.lease;
-  if (lease && !finished.has(lease)) {
-    try {
-      return await write(lease);
-    } catch (error) {
-      const isRefused = error instanceof FenceStaleError || error instanceof LeaseLostError;
-      // The end of the run may have overtaken the write.
-      if (!isRefused || !finished.has(lease)) throw error;
+  /**
+   * A run's write needs the lease until the handler has ended that run, and then only the tenancy. With the tenancy alone, a
+   * worker that has lost its run could still append to a session, or restore an erased one. An erasure also deletes the
+   * runs of the session, so a write without its run needs the lease again.
+   */
+  private async fenced<Result>(
+    fence: RunFence | undefined,
+    write: (fence: Fence | undefined) => Promise<Result>,
+  ): Promise<Result> {
+    if (!fence?.run) return write(fence);
+    const { finished } = attempts();
+    const { id, lease } = fence.run;
+    if (!finished.has(lease)) {
+      try {
+        return await write(lease);
+      } catch (error) {
+        const isRefused = error instanceof FenceStaleError || error instanceof LeaseLostError;
+        // The end of the run may have overtaken the write.
+        if (!isRefused || !finished.has(lease)) throw error;
+      }
     }
+    const [stored] = await this.get([`runs/run/${id}`]);
+    return write(stored ? fence : { key: lease.key, token: lease.token });
   }
-  return write(fence);
 }
 
 /** Returns the members of an operation that requires this version of an object, or its absence. */

@@ -16,12 +16,13 @@ from ..client import Client, Namespace
 from ..errors import FenceStaleError, LeaseLostError
 from ..models import Filter, Query, StoredObject
 from ..options import Fence
-from ..runs._tenancy import FINISHED, RunFence
+from ..runs._tenancy import FINISHED, RunFence, Tenancy, is_in_progress
 from ..runs.context import current_run
 
 Result = TypeVar("Result")
 Operation = Mapping[str, Any]
 _MAX_PAGE_SIZE = 1_000
+_ABSENT_ID = "agentstate/absent"
 
 
 class Objects:
@@ -80,11 +81,11 @@ class Objects:
         run = current_run()
         lease = self._lease or (run.lease if run and run.namespace == self.name else None)
         id = operations[0].get("id", "") if operations else ""
-        return await _fenced(partial(self._writer.batch, id, operations), lease)
+        return await self._fenced(partial(self._writer.batch, id, operations), lease)
 
     async def delete_matching(self, filter: Filter) -> None:
         """Deletes all matching objects, in several commits if they are many."""
-        while (await _fenced(partial(self._writer.delete_matching, filter), self._lease)).more:
+        while (await self._fenced(partial(self._writer.delete_matching, filter), self._lease)).more:
             pass
 
     async def delete_prefix(self, prefix: str) -> None:
@@ -93,7 +94,11 @@ class Objects:
 
     async def end_runs(self, thread: str) -> str | None:
         """Like ``Writer.end_runs``. Call it before you delete the session of a thread."""
-        return await self._writer.end_runs(thread, self._lease.run if isinstance(self._lease, RunFence) else None)
+        run = self._lease.run if isinstance(self._lease, RunFence) else None
+        if run:
+            # A store that may no longer write must not end the later runs of its thread.
+            await self.batch({"op": "check", "id": _ABSENT_ID, "if_none_match": "*"})
+        return await self._writer.end_runs(thread, run if run and is_in_progress(run) else None)
 
     async def settle(self, prefix: str) -> None:
         """Ensures that no cancelled or failed write of this client to ids with a prefix is applied later."""
@@ -105,23 +110,27 @@ class Objects:
             return await cast(Awaitable[Result], request(self._namespace))
         return cast(Result, await THREADS.run(request, self._namespace))
 
+    async def _fenced(self, write: Callable[[Fence | None], Awaitable[Result]], fence: Fence | None) -> Result:
+        """A run's write needs the lease until the handler has ended that run, and then only the tenancy.
+
+        With the tenancy alone, a worker that has lost its run could still append to a session, or restore an erased
+        one. An erasure also deletes the runs of the session, so a write without its run needs the lease again.
+        """
+        if not isinstance(fence, RunFence):
+            return await write(fence)
+        lease = fence.run.lease
+        if lease not in FINISHED:
+            try:
+                return await write(lease)
+            except (FenceStaleError, LeaseLostError):
+                # The end of the run may have overtaken the write.
+                if lease not in FINISHED:
+                    raise
+        [stored] = await self.get([f"runs/run/{fence.run.id}"])
+        return await write(fence if stored else Tenancy(lease.key, lease.token))
+
     async def _run(self, call: _calls.Call[Result]) -> Result:
         return await self.call(lambda ns: ns._transport.run(call))
-
-
-async def _fenced(write: Callable[[Fence | None], Awaitable[Result]], fence: Fence | None) -> Result:
-    """A run's write needs the lease until the handler has ended that run, and then only the tenancy.
-
-    With the tenancy alone, a worker that has lost its run could still append to a session, or restore an erased one.
-    """
-    if isinstance(fence, RunFence) and (lease := fence.run.lease) not in FINISHED:
-        try:
-            return await write(lease)
-        except (FenceStaleError, LeaseLostError):
-            # The end of the run may have overtaken the write.
-            if lease not in FINISHED:
-                raise
-    return await write(fence)
 
 
 def unchanged(id: str, stored: StoredObject | None) -> dict[str, Any]:
