@@ -295,3 +295,20 @@ def test_no_try_follows_the_cancellation_of_its_caller(worker):
         await asyncio.sleep(1)
 
     assert (worker.finish(handle).status, worker.calls) == ("done", ["charge"])
+
+
+@ASYNC_ONLY
+def test_an_error_with_many_frames_keeps_its_first_cause(worker):
+    def descend(depth):
+        if depth == 0:
+            raise RuntimeError("the payment has failed") from agentstate.RunFailed("the card is stolen")
+        # Python abbreviates only repetitions of one line.
+        if depth % 2:
+            return descend(depth - 1)
+        return descend(depth - 1)
+
+    async def handle(run):
+        descend(200)
+
+    error = worker.finish(handle).error
+    assert "the card is stolen" in error and "the payment has failed" in error

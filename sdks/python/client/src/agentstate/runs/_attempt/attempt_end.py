@@ -65,12 +65,15 @@ def end_after(error: BaseException, obstacle: Obstacle | None, hint: str = "") -
 
 
 def _trace_of(error: BaseException) -> str:
-    """In a long traceback, long messages lose their middles, so that the classes and the frames remain."""
-    parts = traceback.format_exception(error)
-    if sum(map(len, parts)) <= _WHOLE_TRACE_CHARACTERS:
-        return "".join(parts)
+    """In a long traceback, long messages lose their middles, and then each cause its outer frames."""
+    text = "".join(traceback.format_exception(error))
     half = _MESSAGE_CHARACTERS // 2
-    return "".join(part if len(part) <= 2 * half else f"{part[:half]} … {part[-half:]}" for part in parts)
+    for limit in (None, -20, -5):
+        if len(text) <= _WHOLE_TRACE_CHARACTERS:
+            break
+        parts = traceback.format_exception(error, limit=limit)
+        text = "".join(part if len(part) <= 2 * half else f"{part[:half]} … {part[-half:]}" for part in parts)
+    return text
 
 
 def is_only_timeout(error: BaseException) -> bool:
