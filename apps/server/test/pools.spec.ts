@@ -120,8 +120,11 @@ describe('a claim of a pattern', () => {
     const startedMs = Date.now();
     await oneByOne(pool, 2, { limit: 6 });
     for (let at = 0; at < 4; at++) await pool.claim();
+    const seconds = (Date.now() - startedMs) / 1_000;
+    // The list counts towards the same limit.
+    await test.send('PUT', `/admin/namespaces/${prefix}slow`, { json: {} });
     const running = (await pool.call('GET', 'runs?status=running')).json<unknown[]>();
-    expect(running.length).toBeLessThanOrEqual(1 + (Date.now() - startedMs) / 1_000);
+    expect(running.length).toBeLessThanOrEqual(1 + seconds);
   });
 
   it('covers only the namespaces on which the token has all operations of a worker', async () => {

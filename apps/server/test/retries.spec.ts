@@ -118,9 +118,18 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
     ['DELETE', '/streams/t'],
   ],
 };
-const READS = ['POST /get', 'POST /query', 'POST /runs/news', 'POST /search', 'POST /watch'];
+const READS = [
+  'POST /get',
+  'POST /query',
+  'POST /runs/news',
+  'POST /runs/work',
+  'POST /search',
+  'POST /watch',
+];
 /** A report has a sequence number instead; see runs.spec.ts. */
 const NUMBERED = ['POST /runs/reports'];
+/** A repeated grant leaves an unused permit, which expires. A repeated end changes nothing. */
+const HARMLESS = ['POST /runs-permits', 'DELETE /runs-permits/{name}'];
 const HEADERS = ['etag', 'location', 'stream-next-offset', 'x-commit-seq'];
 
 beforeAll(async () => {
@@ -189,7 +198,7 @@ it('covers every route that writes to a namespace', async () => {
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path.slice('/v1/{ns}'.length)}`),
     );
   expect(routes.filter((route) => !route.startsWith('GET')).sort()).toEqual(
-    [...Object.keys(WRITES), ...READS, ...NUMBERED].sort(),
+    [...Object.keys(WRITES), ...READS, ...NUMBERED, ...HARMLESS].sort(),
   );
 });
 
