@@ -7,7 +7,7 @@ from contextvars import Context, copy_context
 from typing import Annotated, TypedDict
 
 import pytest
-from agentstate import ApiError, AsyncClient, ConfigurationError, FenceStaleError, current_run
+from agentstate import ApiError, AsyncClient, ConfigurationError, ConflictError, FenceStaleError, current_run
 from agentstate_langgraph import AgentStateSaver, AgentStateStore, StaleWriteOwnerError, run_graph
 from langchain_core.runnables import RunnableLambda
 from langgraph.cache.memory import InMemoryCache
@@ -189,7 +189,8 @@ async def test_the_checkpointer_of_an_own_handler_does_not_revive_a_removed_tena
 
     async with pool.serving(client, handle):
         client.runs(pool.prefix + "a").send("chat", None)
-        assert isinstance(await asyncio.wrap_future(outcome), StaleWriteOwnerError)
+        # A renewal of the lease during the removal has the other error.
+        assert isinstance(await asyncio.wrap_future(outcome), (StaleWriteOwnerError, ConflictError))
     assert client.count(pool.prefix + "a") == 0
 
 

@@ -2,7 +2,7 @@
 // keys and inputs on a real node.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
-import { currentRun, type RunContext } from '@agentstate/client';
+import { ConflictError, currentRun, type RunContext } from '@agentstate/client';
 import {
   AgentStateSaver,
   AgentStateStore,
@@ -227,7 +227,10 @@ test.each(['bound', 'named'])('a %s checkpointer does not revive a removed tenan
   });
   await client.runs(`${prefix}a`).send('t', null);
   await until(() => outcome);
-  expect(outcome).toBeInstanceOf(StaleWriteOwnerError);
+  // A renewal of the lease during the removal has the other error.
+  expect(outcome).toSatisfy(
+    (error) => error instanceof StaleWriteOwnerError || error instanceof ConflictError,
+  );
   expect(await client.namespace(`${prefix}a`).count()).toBe(0);
 });
 
