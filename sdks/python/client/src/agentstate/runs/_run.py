@@ -190,3 +190,10 @@ def valid_output(events: Iterable[RunEvent]) -> list[RunEvent]:
         elif event.type == "restart":
             output = [one for one in output if one.offset <= event.data["offset"]]
     return output
+
+
+class Tenancy(NamedTuple):
+    """The lease that the server holds for a namespace until it is removed or rewound."""
+
+    key: str
+    token: int

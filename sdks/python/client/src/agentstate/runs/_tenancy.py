@@ -21,13 +21,6 @@ FINISHED: WeakSet[object] = WeakSet()
 """The leases of the attempts that have ended their runs, or are reporting that end."""
 
 
-class Tenancy(NamedTuple):
-    """The lease that the server holds for a namespace until it is removed or rewound."""
-
-    key: str
-    token: int
-
-
 class RunFence(NamedTuple):
     """The tenancy of a run, together with that run."""
 

@@ -22,8 +22,7 @@ from ._attempt.calls.spawn import spawn
 from ._attempt.calls.step import Step
 from ._fallbacks.coroutine_methods import coroutine_function, is_submitted
 from ._jobs import Flag
-from ._run import RunAnswer, RunEvent, RunTask, checked_name, child_fields, seconds_from_now, valid_output
-from ._tenancy import Tenancy
+from ._run import RunAnswer, RunEvent, RunTask, Tenancy, checked_name, child_fields, seconds_from_now, valid_output
 
 _Duration = float | timedelta
 _Result = Coroutine[Any, Any, Any]

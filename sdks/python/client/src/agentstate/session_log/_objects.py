@@ -16,7 +16,8 @@ from ..client import Client, Namespace
 from ..errors import FenceStaleError, LeaseLostError
 from ..models import Filter, Query, StoredObject
 from ..options import Fence
-from ..runs._tenancy import FINISHED, RunFence, Tenancy, is_in_progress
+from ..runs._run import Tenancy
+from ..runs._tenancy import FINISHED, RunFence, is_in_progress
 from ..runs.context import current_run
 
 Result = TypeVar("Result")
