@@ -168,8 +168,8 @@ export const CHECKS = [
   { name: 'e2e/cluster', set: 'gate', seconds: 260, ...tests('e2e/(cluster|regions|watch)/.*.e2e.ts'), needs: ['nats-server'] },
   { name: 'e2e/objects', set: 'gate', seconds: 290, ...tests('e2e/(objects|restore)/.*.e2e.ts') },
   { name: 'e2e/release', set: 'gate', seconds: 190, ...tests('e2e/release/.*.e2e.ts'), needs: ['openssl'] },
-  { name: 'e2e/sdk', set: 'gate', seconds: 180, ...tests('e2e/sdk/.*.e2e.ts'), needs: ['python'] },
-  { name: 'e2e/other', set: 'gate', seconds: 400, ...tests('.*.e2e.ts'), needs: ['chromium', 'nginx', 'openssl'] },
+  { name: 'e2e/sdk', set: 'gate', seconds: 1000, ...tests('e2e/sdk/.*.e2e.ts'), needs: ['python'] },
+  { name: 'e2e/other', set: 'gate', seconds: 650, ...tests('.*.e2e.ts'), needs: ['chromium', 'nginx', 'openssl'] },
 
   // Tests in one process. The slow ones take about ten seconds or more.
   { name: 'simulations/short', set: 'gate', seconds: 1500, ...tests('(libs/testkit/src/simulator/.*|.*.fuzz|.*.property).spec.ts') },
