@@ -1,4 +1,4 @@
-"""What the stores of adapters need from a run: the fence of its tenant, and how far its attempt has come.
+"""The fence of a run's tenant, and the progress of its attempt, for the stores of adapters.
 
 The lease identifies an attempt, because a handler may pass on a wrapper of its context.
 """
