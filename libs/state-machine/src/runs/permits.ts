@@ -24,6 +24,9 @@ import type { Threads } from './threads';
 /** As when a worker has no room for an idle handler: a parallel branch may have had work left, so it is replayed later. */
 const REPLAY_DELAY_MS = 60_000;
 
+/** The work of examining one running run. */
+const LEASE_CHECK_BYTES = 512;
+
 const keyOf = (permit: string): Uint8Array => encodeUtf8(permitKey(permit));
 
 function heldPermit({ state, ns, tsMs }: RunsCommit, permit: string): LeaseRow | undefined {
@@ -68,6 +71,9 @@ export function endPermit(threads: Threads, permit: string): readonly OperationR
   const { commit } = threads;
   dropLease(commit.state, commit.ns, keyOf(permit));
   for (const id of runsTagged(commit, 'permit', permit)) {
+    // The runs of a dead worker keep the tag until another one claims them.
+    if (commit.isSpent) return [{ kind: 'removed', count: 0, hasMore: true }];
+    commit.countRead(LEASE_CHECK_BYTES);
     const thread = commit.tags(RUN_IDS.run + id, RUN_TYPES.run)?.['thread'];
     if (thread !== undefined && threads.lease(thread)) return [{ kind: 'removed', count: 0, hasMore: true }];
   }

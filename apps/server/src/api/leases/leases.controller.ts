@@ -1,8 +1,9 @@
 import { Controller, Inject } from '@nestjs/common';
 import { ApiProperty, ApiTags, PickType } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
-import { type LeaseCommand, LIMITS, StateError } from '#contracts';
+import { type LeaseCommand, LIMITS, StateError, TENANCY_KEY } from '#contracts';
 import type { Engine } from '#replication';
+import { invalidField } from '../../http/errors';
 import { checkId, idError, pathParameter } from '../../http/identifiers';
 import type { HttpRequest } from '../../pipeline';
 import { ENGINE } from '../../replication';
@@ -149,6 +150,11 @@ export class LeasesController {
       ALL_CONDITIONS,
       'does not apply to leases; send the fencing token as token in the body',
     );
+    if (lease.key.startsWith(TENANCY_KEY))
+      throw invalidField(
+        'key',
+        `must not begin with ${TENANCY_KEY}, because the server manages those leases`,
+      );
     const ttlMs = ttl === undefined ? undefined : ttl * 1_000;
     const command: LeaseCommand = { kind: 'lease', ns: request.access.ns, ...lease, ttlMs };
     const idempotency = idempotencyOf(request.headers, command);

@@ -152,6 +152,7 @@ export class PermitsController {
   })
   async work({ access, body }: HttpRequest<WorkDto>): Promise<WorkView> {
     const patterns = this.authorizer.namespacesOf(access, WORKER_OPERATIONS);
+    this.authorizer.countFound(access, patterns, []);
     const named = (body.permits ?? []).map(({ namespace: ns, permit: name }) => ({ ns, name }));
     const granted = named.filter(({ ns }) => matchesPattern(ns, patterns));
     const request = { patterns, agents: body.agents ?? undefined, permits: granted };
