@@ -123,6 +123,8 @@ export const LIMITS = {
   runDescendants: 1_000,
   /** Sleeps of a run that are not over. */
   runSleeps: 1_000,
+  /** Messages that one `receive` takes. */
+  takenMessages: 256,
   /** Permits of one namespace, and those that one request for work asks about. */
   runPermits: 1_000,
   /** Default time to live of a finished run (seven days), and the longest delay of a retry. */

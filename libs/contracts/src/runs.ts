@@ -87,7 +87,9 @@ export interface SendRun extends NewRun {
   /** Random, and never used again. */
   readonly key: string;
   readonly delayMs?: number | undefined;
-  readonly ifBusy: 'queue' | 'reject' | 'interrupt';
+  /** With `join`, the run is a message: an earlier run of its thread may take it. */
+  readonly ifBusy: 'queue' | 'reject' | 'interrupt' | 'join';
+  readonly topic?: string | undefined;
   readonly retentionSeconds: number;
   /** The finished run whose idempotency keys this one gets. */
   readonly retryOf?: string | undefined;
@@ -108,13 +110,22 @@ export interface WorkerSettings {
   readonly takesSuspect?: boolean | undefined;
   /** The permit in the worker's token. Without it in force, the claim is rejected. */
   readonly permit?: string | undefined;
+  /** The worker supports `receive` and `run.trigger`. */
+  readonly supportsWakes?: true | undefined;
 }
 
-export function agentsOf({
-  agent,
-  agents,
-}: Pick<WorkerSettings, 'agent' | 'agents'>): readonly (string | null)[] {
-  return agents ?? [agent ?? null];
+export type ServedAgents = Pick<WorkerSettings, 'agent' | 'agents' | 'supportsWakes'>;
+
+/**
+ * Returns the tag `agent` of a queue whose first run needs a worker with {@link WorkerSettings.supportsWakes}. No agent has
+ * this name, so other workers never get that run.
+ */
+export const wakingAgent = (agent: string | null | undefined): string => `\n${agent ?? ''}`;
+
+/** Returns the tags `agent` of the queues that a worker claims. `null` stands for the queues without one. */
+export function agentsOf({ agent, agents, supportsWakes }: ServedAgents): readonly (string | null)[] {
+  const named = agents ?? [agent ?? null];
+  return supportsWakes ? [...named, ...named.map(wakingAgent)] : named;
 }
 
 /**
@@ -158,11 +169,23 @@ export interface RunReport {
   readonly eventsJson: string;
   readonly results: readonly OnceResult[];
   readonly starts?: readonly (WaitStart | SleepClose)[] | undefined;
+  /** Never together with `end`. */
+  readonly take?: Take | undefined;
   /** The earlier failures of the run no longer count. */
   readonly hasProgressed?: true | undefined;
   /** Never together with `end`. */
   readonly stay?: StayReport | undefined;
   readonly end?: AttemptEnd | undefined;
+}
+
+/** Takes the messages behind a run, and stores them as a result. Has no effect if the run has one with this name. */
+export interface Take {
+  readonly name: string;
+  readonly topic?: string | undefined;
+}
+
+export function receivesMessages({ take, starts = [] }: RunReport): boolean {
+  return take !== undefined || starts.some((start) => start.type === 'sleep' && start.receives);
 }
 
 /** Whether a report has a field that needs a claim with a listener. */
@@ -181,9 +204,17 @@ export interface OnceResult {
 }
 
 /** Has no effect if the run has started a wait of that type and name before. */
-export type WaitStart =
-  | { readonly type: 'sleep'; readonly name: string; readonly delayMs: number }
-  | ({ readonly type: 'child'; readonly name: string } & NewRun);
+export type WaitStart = SleepStart | ({ readonly type: 'child'; readonly name: string } & NewRun);
+
+export interface SleepStart {
+  readonly type: 'sleep';
+  readonly name: string;
+  /** Only a sleep that `receives` can lack it. */
+  readonly delayMs?: number | undefined;
+  /** The sleep also ends when a message with `topic` is queued behind its run. */
+  readonly receives?: true | undefined;
+  readonly topic?: string | undefined;
+}
 
 /** The sleep no longer wakes its run. A later start of that name has the time of the first one. */
 export interface SleepClose {
@@ -236,6 +267,8 @@ export interface ReportResult {
   readonly isStopping: boolean;
   /** The run stays idle, because its namespace has reached `max_running`. */
   readonly isHeldBack?: true;
+  /** The result of its take. */
+  readonly messagesJson?: string;
 }
 
 /** The result is the run's object. */

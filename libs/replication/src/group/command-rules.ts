@@ -15,6 +15,7 @@ import {
   type ImportCommand,
   LIMITS,
   needsListener,
+  receivesMessages,
   RUNS_LEVEL,
   type RunsCommand,
   type StreamOperation,
@@ -46,6 +47,7 @@ import {
   RUN_ERRORS_LEVEL,
   STAYS_LEVEL,
   STREAMS_LEVEL,
+  WAKES_LEVEL,
 } from '../protocol/levels';
 import { withDoubleNumbers } from './double-numbers';
 
@@ -253,7 +255,8 @@ function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolea
 function growsRuns({ action }: RunsCommand): boolean {
   if (action.type !== 'report') return ['send', 'retry', 'claim'].includes(action.type);
   return action.reports.some(
-    ({ eventsJson, results, starts }) => eventsJson !== '' || results.length > 0 || starts !== undefined,
+    ({ eventsJson, results, starts, take }) =>
+      eventsJson !== '' || results.length > 0 || (starts ?? take) !== undefined,
   );
 }
 
@@ -281,6 +284,8 @@ function levelOfWrite({ operations, merge }: WriteCommand): number {
 }
 
 function levelOfRuns({ action }: RunsCommand): number {
+  if (action.type === 'send' && action.ifBusy === 'join') return WAKES_LEVEL;
+  if (action.type === 'report' && action.reports.some(receivesMessages)) return WAKES_LEVEL;
   if (action.type === 'discard') return RUN_ERRORS_LEVEL;
   if ('permit' in action && action.permit !== undefined) return PERMITS_LEVEL;
   if (action.type === 'send' && action.fence) return PERMITS_LEVEL;

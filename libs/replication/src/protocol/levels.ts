@@ -76,3 +76,5 @@ export const RUN_INDEX_LEVEL = 10;
 export const RUN_ERRORS_LEVEL = 11;
 /** Workers can have permits, leaders list the namespaces with due runs, and a send can have a fence. */
 export const PERMITS_LEVEL = 11;
+/** Runs can take messages, a batch can send runs, and triggers fire. */
+export const WAKES_LEVEL = 11;

@@ -1,6 +1,7 @@
 // The timers of a run. Its object has the earliest as `not_before`, so the index of expiries rings it, at the log's time.
 import { LIMITS } from '#contracts';
 import { continueChildren, endFamily } from './children';
+import { NO_MESSAGE } from './messages';
 import { storeOutcome } from './results';
 import { withSetbacks } from './setbacks';
 import { withOutcome } from './stays';
@@ -52,7 +53,12 @@ function wake(threads: Threads, run: StoredRun): void {
   for (const sleep of run.sleeps.filter(isDue)) {
     // The other sleeps keep the alarm ringing.
     if (over.size > 0 && commit.hasBudget && commit.isSpent) break;
-    storeOutcome(commit, run, { type: 'sleep', name: sleep.id });
+    storeOutcome(
+      commit,
+      run,
+      { type: 'sleep', name: sleep.id },
+      run.hasErrorRules && sleep.receives ? NO_MESSAGE : 'null',
+    );
     over.add(sleep);
   }
   const late = run.questions.filter(isDue);

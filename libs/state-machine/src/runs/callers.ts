@@ -68,8 +68,12 @@ export function send(threads: Threads, action: SendRun): RunOutcome {
       'thread_busy',
       `thread ${quoted(thread)} has the unfinished run ${quoted(busy)}; wait for it, or stop it`,
     );
-  if (ifBusy !== 'interrupt' && !delayMs && ids.length >= LIMITS.threadRuns) return fullThread(thread);
-  if (ifBusy === 'interrupt' && !endAll(threads, thread, (run) => threads.stop(run))) return undefined;
+  const isOpenMessage = (one: string): boolean =>
+    commit.hasErrorRules && threads.tagsOf(one)?.['message'] === 'open';
+  const remaining = ifBusy === 'interrupt' ? ids.filter(isOpenMessage) : ids;
+  if (!delayMs && remaining.length >= LIMITS.threadRuns) return fullThread(thread);
+  if (ifBusy === 'interrupt' && !endAll(threads, thread, (run) => threads.stop(run), new Set(remaining)))
+    return undefined;
 
   const repetition = earlier && { retry_of: earlier.id, once_key: earlier.onceKey };
   const fields = {
@@ -81,6 +85,7 @@ export function send(threads: Threads, action: SendRun): RunOutcome {
       ...repetition,
     },
     start_at: delayMs ? timeText(commit.tsMs + delayMs) : undefined,
+    ...(ifBusy === 'join' && { message: true, topic: action.topic, by: commit.provenance?.by }),
   };
   if (!earlier || !commit.hasBudget) return threads.create(StoredRun.create(id, fields, action));
   markRepeated(commit, earlier);
@@ -211,10 +216,15 @@ export function answer(
 }
 
 /** Ends the runs of a thread, the last one first, so that none of them starts. Returns `false` if some remain. */
-export function endAll(threads: Threads, thread: string, end: (run: StoredRun) => unknown): boolean {
+export function endAll(
+  threads: Threads,
+  thread: string,
+  end: (run: StoredRun) => unknown,
+  spared?: ReadonlySet<string>,
+): boolean {
   let hasProgressed = false;
   for (const id of [...threads.queue(thread).ids].reverse()) {
-    if (!threads.isUnfinished(id, thread)) continue;
+    if (spared?.has(id) || !threads.isUnfinished(id, thread)) continue;
     if (hasProgressed && threads.commit.isSpent) return false;
     const run = threads.run(id);
     if (run?.isFinished !== false) continue;

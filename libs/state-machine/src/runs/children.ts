@@ -107,6 +107,7 @@ export function startChild(threads: Threads, run: StoredRun, start: WaitStart & 
     once_key: childKey(digest, parent.onceKey, name),
     retention_seconds: parent.retentionSeconds,
     trace: parent.name('trace'),
+    root_trigger: parent.triggerId,
   };
   threads.create(StoredRun.create(id, fields, start));
 }

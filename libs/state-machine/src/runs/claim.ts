@@ -65,7 +65,7 @@ function startFirst(
     else if (!alignEvents(threads.commit, run))
       threads.finish(after(run, 'give_up', { error: EVENTS_ARE_LOST }));
     else if (isSuspended(run)) return void threads.setQueue(thread, { waits: true });
-    else if (!agentsOf(action).includes(run.name('agent') ?? null)) return void threads.setQueue(thread, {});
+    else if (!agentsOf(action).includes(run.queueAgent ?? null)) return void threads.setQueue(thread, {});
     else if (suspects.hasKilledTooMany(run)) suspects.fail(run);
     else if (suspects.mustWait(run)) return void suspects.postpone(run);
     else if ((run.status !== 'running' || run.hasErrorRules) && !limit.admit()) return undefined;

@@ -22,6 +22,7 @@ export function mayMatchRuns(filter: Filter): boolean {
 
 function isTagOfRuns(name: string, value: string): boolean {
   if (name === 'status') return RUN_STATUSES.some((one) => one === value);
+  if (name === 'message') return value === 'open' || value === 'taken';
   if (name === 'state') return value === 'ready' || value === 'waiting';
   return [
     'thread',
@@ -35,6 +36,9 @@ function isTagOfRuns(name: string, value: string): boolean {
     'idle_token',
     'kept',
     'successor',
+    'taken_by',
+    'topic',
+    'trigger',
   ].includes(name);
 }
 

@@ -5,6 +5,7 @@ import { LIMITS, RUN_IDS } from '#contracts';
 import { readLabels } from '../rows/head-row';
 import { ringAlarm } from './alarms';
 import { collectChildren, endFamily, hasFinishedParent } from './children';
+import { announceMessages } from './messages';
 import { withAnswer } from './stays';
 import type { StoredRun } from './stored-run';
 import type { Threads } from './threads';
@@ -24,7 +25,8 @@ export function restoreRun(threads: Threads, id: string, { wasRunning = false } 
     else threads.finish(after(run, 'give_up', { error: `its thread has ${MOST_QUEUED} unfinished runs` }));
   }
   const [first] = threads.queue(run.thread).ids;
-  if (first === id || !threads.isUnfinished(first ?? '', run.thread)) restoreQueue(threads, run.thread);
+  if (first === id || run.isOpenMessage || !threads.isUnfinished(first ?? '', run.thread))
+    restoreQueue(threads, run.thread);
 }
 
 /** Acts on the timers of a run that are due, and sets its next alarm. Returns the run. */
@@ -79,8 +81,9 @@ export function restoreWaits(threads: Threads, run: StoredRun, wasRunning: boole
  * becomes ready, and the next claim decides.
  */
 export function restoreQueue(threads: Threads, thread: string): void {
-  const [id] = threads.queue(thread).ids;
-  const first = id === undefined ? undefined : threads.run(id);
+  const { ids } = threads.queue(thread);
+  const found = ids[0] === undefined ? undefined : threads.run(ids[0]);
+  const first = found && announceMessages(threads, found, ids);
   if (first?.isFinished === false && !collectChildren(threads, first, () => 'undecided'))
     threads.setQueue(thread, { waits: false });
   else threads.setQueue(thread, first?.isPaused ? { waits: true } : {});

@@ -11,6 +11,7 @@ import {
   type RunCountsRequest,
   type RunPlace,
   type RunsRequest,
+  wakingAgent,
 } from '#contracts';
 import { readApplied } from '../rows/counters';
 import { nameOfNumber, readNamespace } from '../rows/namespaces';
@@ -113,10 +114,10 @@ export function readRunCounts(reader: StateReader, { patterns, cursor }: RunCoun
       const ns = nameOf(number);
       if (ns === undefined) continue;
       const mayBeDue = state === 'queued' || state === 'running';
-      const [oldest] = mayBeDue
-        ? freeQueuesFrom(reader, { ns: number, agent, key: freeQueuesPrefix(number, agent) })
-        : [];
-      const dueMs = oldest && oldest.dueMs <= lastTsMs ? oldest.dueMs : undefined;
+      const oldestMs = mayBeDue
+        ? Math.min(firstDueMs(reader, number, agent), firstDueMs(reader, number, wakingAgent(agent)))
+        : Infinity;
+      const dueMs = oldestMs <= lastTsMs ? oldestMs : undefined;
       counts.push({
         ns,
         agent: agent === NO_AGENT ? null : agent,
@@ -127,6 +128,11 @@ export function readRunCounts(reader: StateReader, { patterns, cursor }: RunCoun
     }
   }
   return { kind: 'runCounts', counts };
+}
+
+function firstDueMs(reader: StateReader, ns: number, agent: string): number {
+  const [first] = freeQueuesFrom(reader, { ns, agent, key: freeQueuesPrefix(ns, agent) });
+  return first?.dueMs ?? Infinity;
 }
 
 /** A single namespace doesn't read the counts of others. */

@@ -19,8 +19,9 @@ import { missingRun, refuseTooLarge } from './callers';
 import { startChild } from './children';
 import { noteMarks } from './discards';
 import { announce, appendEvents } from './events';
+import { announceMessages, takeMessages } from './messages';
 import { isPermitted } from './permits';
-import { closedSleepMs, hasOutcome, storeClosedSleep, storeOnce } from './results';
+import { closedSleepMs, hasOutcome, storeClosedSleep, storedTake, storeOnce } from './results';
 import { RunningLimit } from './running-limit';
 import { afterWork } from './setbacks';
 import { afterStay } from './stays';
@@ -42,29 +43,40 @@ export function reportAll(threads: Threads, action: ReportRuns): readonly CallOu
 
 /** Applies a report completely or not at all. One that has only events doesn't read the body of a running run. */
 function report(threads: Threads, action: ReportRuns, one: RunReport, limit: RunningLimit): CallOutcome {
-  const { id, token, seq, eventsJson, results, starts = [], hasProgressed, stay, end } = one;
+  const { id, token, seq, eventsJson, results, starts = [], take, hasProgressed, stay, end } = one;
   const { commit } = threads;
   const tags = commit.tags(RUN_IDS.run + id, RUN_TYPES.run);
   if (!tags) return refused('not_found', missingRun(id));
   const { thread = '', events = '', status } = tags;
   const isStopping = Object.hasOwn(tags, 'stopping');
   const wakes = stay?.isIdle === false;
-  const applied = (isHeldBack: boolean): CallOutcome => ({
+  const applied = (isHeldBack: boolean, messagesJson: string | undefined): CallOutcome => ({
     kind: 'done',
     commitSeq: commit.seq,
-    results: [{ kind: 'reported', isStopping, ...(isHeldBack && { isHeldBack }) }],
+    results: [
+      {
+        kind: 'reported',
+        isStopping,
+        ...(isHeldBack && { isHeldBack }),
+        ...(messagesJson && { messagesJson }),
+      },
+    ],
   });
+  if (take && commit.isSpent) return { kind: 'skipped' };
   const producer = { id: PRODUCER, epoch: token, seq };
   const stream = commit.stream(events);
   // Before the fence, because the end of an attempt has released it.
-  if (stream && isRepeatedAppend(commit.state, commit.ns, stream, producer))
-    return applied(wakes && Object.hasOwn(tags, 'idle_token'));
-
+  const isRepeated = stream !== undefined && isRepeatedAppend(commit.state, commit.ns, stream, producer);
   const stale = refused('fence_stale', `run ${JSON.stringify(id)} is not running with token ${token}`);
+  if (isRepeated) {
+    const messagesJson = take && storedTake(commit, events.slice(RUN_IDS.events.length), take.name);
+    return take && !messagesJson ? stale : applied(wakes && Object.hasOwn(tags, 'idle_token'), messagesJson);
+  }
+
   // The tags lack the changes of this commit.
   const mayBeIdle = commit.hasBudget && (status !== 'running' || commit.hasChanged(RUN_IDS.run + id));
   if ((status !== 'running' && !mayBeIdle) || threads.lease(thread)?.token !== token) return stale;
-  const hasWork = results.length + starts.length > 0;
+  const hasWork = results.length + starts.length > 0 || take !== undefined;
   if (action.isFull && (eventsJson !== '' || hasWork)) return refused('quota_exceeded', FULL);
   const needsBody = mayBeIdle || (end ?? stay) !== undefined || hasWork || hasProgressed === true;
   if (needsBody && commit.isSpent) return { kind: 'skipped' };
@@ -83,7 +95,10 @@ function report(threads: Threads, action: ReportRuns, one: RunReport, limit: Run
   const isHeldBack = wakes && run?.isIdle === true && !(isPermitted(commit, run.permit) && limit.admit());
   if (run)
     changeRun(threads, run, isHeldBack ? { ...one, stay: { isIdle: true, questions: stay.questions } } : one);
-  return applied(isHeldBack);
+  return applied(
+    isHeldBack,
+    take && takeMessages(threads, threads.run(id) as StoredRun, take, action.limitBytes),
+  );
 }
 
 function refusalOf(
@@ -146,6 +161,8 @@ function changeRun(threads: Threads, before: StoredRun, given: RunReport): void 
     if (start.type === 'close_sleep') closeSleep(threads, latest(), start.name);
     else startWait(threads, latest(), start);
   }
+  if (starts.some((start) => start.type === 'sleep' && start.receives))
+    announceMessages(threads, latest(), threads.queue(before.thread).ids);
   if (starts.length > 0) threads.setQueue(before.thread, {});
   if (stay && !before.isStopping) storeStay(threads, latest(), stay);
   if (end) endAttempt(threads, latest(), end);
@@ -184,8 +201,8 @@ function startWait(threads: Threads, run: StoredRun, start: WaitStart): void {
   const { commit } = threads;
   if (hasOutcome(commit, run, start.type, start.name)) return;
   if (start.type === 'child') return startChild(threads, run, start);
-  const dueMs = closedSleepMs(commit, run, start.name) ?? commit.tsMs + start.delayMs;
-  threads.save(withSleep(run, start.name, dueMs));
+  const dueMs = closedSleepMs(commit, run, start.name) ?? commit.tsMs + (start.delayMs ?? Infinity);
+  threads.save(withSleep(run, start, dueMs));
 }
 
 function closeSleep(threads: Threads, run: StoredRun, name: string): void {

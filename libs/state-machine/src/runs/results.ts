@@ -1,7 +1,7 @@
 // The objects with the results of a run: those of `once`, and the outcomes of its sleeps and children.
 import { encodeUtf8 } from '#codec';
 import { type OnceResult, RUN_TYPES, type Tags, type WaitStart } from '#contracts';
-import { jsonOfFields } from '../json/json-members';
+import { fieldsAt, jsonOfFields } from '../json/json-members';
 import { lastRunOf } from './failures';
 import type { RunsCommit } from './runs-commit';
 import { resultsOf, type Sleep, type StoredRun, untilMs } from './stored-run';
@@ -33,6 +33,17 @@ export function storeOutcome(
   const { listener } = run;
   const fields = { name: JSON.stringify(name), kind: `"${type}"`, value: valueJson };
   store(commit, run, `\n${type}\n${name}`, fields, listener === undefined ? {} : { listener });
+}
+
+export function storeTake(commit: RunsCommit, run: StoredRun, name: string, messagesJson: string): void {
+  const fields = { name: JSON.stringify(name), kind: '"messages"', value: messagesJson };
+  store(commit, run, `\nmessages\n${name}`, fields);
+}
+
+/** Returns the messages that a take has stored, as JSON; `undefined` if the run has no take with this name. */
+export function storedTake(commit: RunsCommit, key: string, name: string): string | undefined {
+  const body = commit.body(resultsOf(key) + digestOf(commit, `\nmessages\n${name}`), Infinity);
+  return body === undefined ? undefined : (fieldsAt(encodeUtf8(body)).get('value') ?? '[]');
 }
 
 /** Keeps the time of a closed sleep. It has the form of an error without a value, which workers of 0.3 ignore. */

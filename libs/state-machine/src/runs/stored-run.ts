@@ -11,6 +11,7 @@ import {
   type RunStatus,
   type Tags,
   UNFINISHED_STATUSES,
+  wakingAgent,
 } from '#contracts';
 import { memberAt } from '../json/json-spans';
 import { parseTime, ttlError } from '../objects/object-rules';
@@ -38,7 +39,11 @@ export interface Question {
 }
 
 /** A sleep that is not over; `id` is its name. */
-export type Sleep = Pick<Question, 'id' | 'until'>;
+export interface Sleep extends Pick<Question, 'id' | 'until'> {
+  /** It also ends when a message with `topic` is queued behind its run. */
+  readonly receives?: true | undefined;
+  readonly topic?: string | undefined;
+}
 
 export interface Answer extends Question {
   readonly value?: unknown;
@@ -117,6 +122,8 @@ export interface RunChanges {
   readonly answer_orders?: readonly Numbered[];
   readonly child_rounds?: readonly Numbered[];
   readonly discarded?: DiscardPlan;
+  readonly taken_by?: string;
+  readonly wakes?: true;
   readonly start_at?: Time;
   readonly wake_at?: Time;
   readonly retry_at?: Time;
@@ -128,7 +135,7 @@ export interface RunChanges {
 type Time = string | null;
 type TimeField = keyof RunChanges & `${string}_at`;
 /** The fields that are set once, when a run is created. */
-type FixedField = 'agent' | 'parent_name' | 'round' | 'depth' | 'timeout_ms' | 'trace';
+type FixedField = 'agent' | 'parent_name' | 'round' | 'depth' | 'timeout_ms' | 'trace' | 'topic' | 'by';
 
 export const timeText = (ms: number): string => new Date(Math.min(ms, LAST_MS)).toISOString();
 export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;
@@ -403,6 +410,26 @@ export class StoredRun {
     return RUN_IDS.events + this.key;
   }
 
+  /** It is a message in the queue of its thread, and no worker has started it. */
+  get isOpenMessage(): boolean {
+    const isMessage = this.hasErrorRules && this.value('message') === true;
+    const isUnstarted =
+      this.status === 'queued' && this.count('attempts') === 0 && !this.fields.has('continues');
+    return isMessage && isUnstarted && !this.isDelayed;
+  }
+
+  /** The id of the trigger that has sent it, or the run at the top of its tree. */
+  get triggerId(): string | undefined {
+    const { id = this.value('root_trigger') } = Object(this.value('trigger')) as { readonly id?: unknown };
+    return this.hasErrorRules && isRunName(id) ? id : undefined;
+  }
+
+  /** The tag `agent` of its queue, while it is the next run of that. */
+  get queueAgent(): string | undefined {
+    const agent = this.name('agent');
+    return this.hasErrorRules && this.value('wakes') === true ? wakingAgent(agent) : agent;
+  }
+
   /** A worker of 0.2 would serve it wrongly; for example, with other idempotency keys. */
   get needsLaterWorker(): boolean {
     return LATER_FIELDS.some((name) => this.fields.has(name));
@@ -484,6 +511,19 @@ export class StoredRun {
       ...(this.isIdle && { idle_token: `${this.stay?.token ?? 0}` }),
       ...(permit !== undefined && status === 'running' && { permit }),
       ...(permit !== undefined && this.isIdle && { idle_permit: permit }),
+      ...(this.hasErrorRules && this.tagsOfWakes),
+    };
+  }
+
+  private get tagsOfWakes(): Tags {
+    const { triggerId } = this;
+    const topic = this.name('topic');
+    const takenBy = this.name('taken_by');
+    return {
+      ...(this.isOpenMessage && { message: 'open' }),
+      ...(takenBy !== undefined && { message: 'taken', taken_by: takenBy }),
+      ...(topic !== undefined && { topic }),
+      ...(triggerId !== undefined && { trigger: triggerId }),
     };
   }
 

@@ -1,5 +1,5 @@
 import { encodeUtf8 } from '#codec';
-import { type Lease, LIMITS, RUN_IDS, RUN_TYPES } from '#contracts';
+import { type Lease, LIMITS, RUN_IDS, RUN_TYPES, type Tags } from '#contracts';
 import { fieldsAt } from '../json/json-members';
 import { findValue } from '../json/json-spans';
 import { dropLease, holdLease } from '../leases/apply-lease';
@@ -10,6 +10,7 @@ import { heldLease, type LeaseRow } from '../rows/lease-row';
 import { endFamily, hasFailedParent, withKeptChildren } from './children';
 import { closeEvents, createEvents } from './events';
 import { storeFailure } from './failures';
+import { announceMessages } from './messages';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
 import { resumed } from './stays';
 import { isRunName, isUnfinished, resultsOf, StoredRun, timeText } from './stored-run';
@@ -63,6 +64,11 @@ export class Threads {
     return run?.thread === thread && isUnfinished(run.status);
   }
 
+  /** Returns the tags of a run, without reading its body. */
+  tagsOf(id: string): Tags | undefined {
+    return this.runs.has(id) ? this.runs.get(id)?.tags : this.commit.tags(RUN_IDS.run + id, RUN_TYPES.run);
+  }
+
   save(run: StoredRun): StoredRun {
     this.runs.set(run.id, run);
     this.commit.state.spend(ITEM_BYTES * run.fields.size);
@@ -106,7 +112,9 @@ export class Threads {
     const before = this.queue(thread);
     const { ids = before.ids } = changes;
     const kept = ids[0] === before.ids[0] ? before : NO_QUEUE;
-    const first = ids[0] === undefined ? undefined : this.run(ids[0]);
+    const found = ids[0] === undefined ? undefined : this.run(ids[0]);
+    const first =
+      found && found.sleeps.length > 0 ? announceMessages(this, found, added(kept.ids, ids)) : found;
     if (ids !== before.ids) this.commit.state.spend(ITEM_BYTES * ids.length);
     // A worker of 0.2 sets the status before the state of the queue, and a claim must examine a parent that lacks a child.
     const mayWait = changes.waits ?? kept.waits;
@@ -126,7 +134,7 @@ export class Threads {
     if (head && !isQueue(head)) return;
     if (ids.length === 0 || !isRunName(thread)) return this.commit.delete(id);
     const next = first?.isFinished === false ? first : (this.nextUnfinished(thread, ids) ?? first);
-    const agent = next?.name('agent');
+    const agent = next?.queueAgent;
     const type = next ? queueTypeOf(next) : RUN_TYPES.queue;
     const isSame =
       waits === before.waits && notBeforeMs === before.notBeforeMs && isSameList(ids, before.ids);
@@ -256,10 +264,16 @@ export class Threads {
 }
 
 function queueTypeOf(next: StoredRun): string {
-  if (next.name('agent') !== undefined) return RUN_TYPES.agentQueue;
+  if (next.queueAgent !== undefined) return RUN_TYPES.agentQueue;
   // A worker of 0.2 would park the queue of a waiting run instead of replaying it.
   const isWaitingReplay = next.needsReplay && next.status === 'waiting';
   return next.needsLaterWorker || isWaitingReplay ? RUN_TYPES.laterQueue : RUN_TYPES.queue;
+}
+
+function added(before: readonly string[], ids: readonly string[]): readonly string[] {
+  if (before === ids) return [];
+  const known = new Set(before);
+  return ids.filter((id) => !known.has(id));
 }
 
 function isSameList(left: readonly string[], right: readonly string[]): boolean {

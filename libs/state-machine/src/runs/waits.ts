@@ -1,6 +1,6 @@
 // A run waits without a worker for answers, sleeps and children. It continues when a sleep is over, a question has timed
 // out, all its questions are answered, or all its children have finished.
-import { parseExactJson, type WaitEnd, type WaitPoint } from '#contracts';
+import { parseExactJson, type SleepStart, type WaitEnd, type WaitPoint } from '#contracts';
 import {
   isQuestionTimeout,
   type Question,
@@ -16,12 +16,14 @@ const EARLY_WAKE_MS = 1_000;
 const EARLY_WAKE_FACTOR = 4;
 const EARLY_WAKE_STEPS = 8;
 
-export function withSleep(run: StoredRun, name: string, dueMs: number): StoredRun {
+export function withSleep(run: StoredRun, { name, receives, topic }: SleepStart, dueMs: number): StoredRun {
   const { sleeps } = run;
   if (sleeps.some(({ id }) => id === name)) return run;
+  const until = receives && dueMs === Infinity ? undefined : timeText(dueMs);
   return run.with({
-    sleeps: [...sleeps, { id: name, until: timeText(dueMs) }],
+    sleeps: [...sleeps, { id: name, until, receives, topic }],
     later_worker: true,
+    ...(receives && { wakes: true }),
   });
 }
 

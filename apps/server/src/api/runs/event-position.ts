@@ -96,7 +96,9 @@ export class EventPosition {
   /** Returns the last event of a finished run, unless the reader has it. */
   end(run: StoredRun): readonly NumberedEvent[] {
     const offset = this.offset + 1;
-    const data = `{"status":"${run.status}","output":${run.fields.get('output') ?? 'null'},"error":${JSON.stringify(run.text('error'))}}`;
+    const takenBy = run.text('taken_by');
+    const taker = takenBy === null ? '' : `,"taken_by":${JSON.stringify(takenBy)}`;
+    const data = `{"status":"${run.status}","output":${run.fields.get('output') ?? 'null'},"error":${JSON.stringify(run.text('error'))}${taker}}`;
     return offset > this.after
       ? [{ id: `${offset}.end`, json: `{"type":"end","data":${data},"offset":${offset}}` }]
       : [];

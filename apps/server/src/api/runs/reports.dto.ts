@@ -75,14 +75,25 @@ class ResultDto {
 }
 
 class StartDto extends NewRunDto {
-  @Field(oneOf(['sleep', 'child', 'close_sleep']), { example: 'sleep' })
-  type!: WaitStart['type'] | SleepClose['type'];
+  @Field(oneOf(['sleep', 'receive', 'child', 'close_sleep']), { example: 'sleep' })
+  type!: WaitStart['type'] | SleepClose['type'] | 'receive';
 
   @Field(RUN_NAME, { example: 'delivery' })
   name!: string;
 
-  @OptionalField(DELAY, { description: 'The length of a sleep' })
+  @OptionalField(DELAY, { description: 'The length of a sleep, or the timeout of a receive' })
   seconds?: Seconds | null;
+
+  @OptionalField(RUN_NAME, { description: 'With receive: the topic of the messages that end it' })
+  topic?: string | null;
+}
+
+class TakeDto {
+  @Field(RUN_NAME, { example: 'steer', description: 'The name of the result. Each name takes once' })
+  name!: string;
+
+  @OptionalField(RUN_NAME, { description: 'Default: the messages without a topic' })
+  topic?: string | null;
 }
 
 class QuestionDto {
@@ -177,6 +188,9 @@ class ReportDto {
   @OptionalField(itemsOf(StartDto), { description: 'Sleeps and children. Each name starts once' })
   starts?: readonly StartDto[] | null;
 
+  @OptionalField(nested(TakeDto), { description: 'Takes the messages behind the run. Not with end' })
+  take?: TakeDto | null;
+
   @OptionalField(SWITCH, { description: 'Earlier failures no longer count towards max_attempts' })
   progress?: boolean | null;
 
@@ -207,11 +221,13 @@ export function readReport(given: unknown, at: number, fitting: (json: string) =
     events,
     results,
     starts,
+    take,
     progress,
     stay,
     end,
   } = validatorOf(ReportDto).read(given, field);
   if (stay && end) throw invalidField(`${field}.stay`, 'cannot be combined with end');
+  if (take && end) throw invalidField(`${field}.take`, 'cannot be combined with end');
   // Events keep them, as streams do: the tokens of a model can divide a character.
   refuseLoneSurrogates({ results, starts, stay, end }, field);
   let eventsJson = '';
@@ -234,6 +250,7 @@ export function readReport(given: unknown, at: number, fitting: (json: string) =
       valueJson: value === undefined ? undefined : fitting(stringifyExactJson(value)),
     })),
     starts: starts?.length ? starts.map((start) => startOf(start, fitting)) : undefined,
+    take: take ? { name: take.name, topic: take.topic ?? undefined } : undefined,
     hasProgressed: progress || undefined,
     stay: stay ? { isIdle: stay.idle, ...pointOf(stay, `${field}.stay`) } : undefined,
     end: end ? endOf(end, `${field}.end`) : undefined,
@@ -244,6 +261,14 @@ function startOf(start: StartDto, fitting: (json: string) => string): WaitStart 
   const { type, name } = start;
   if (type === 'close_sleep') return { type, name };
   if (type === 'sleep') return { type, name, delayMs: millisecondsOf(start.seconds) ?? 0 };
+  if (type === 'receive')
+    return {
+      type: 'sleep',
+      name,
+      delayMs: millisecondsOf(start.seconds),
+      receives: true,
+      topic: start.topic ?? undefined,
+    };
   const child = newRunOf(start);
   fitting(child.inputJson + (child.metadataJson ?? ''));
   return { type, name, ...child };

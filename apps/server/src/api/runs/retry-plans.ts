@@ -108,7 +108,13 @@ export class RetryPlans {
     const { children, ofChildren } = await this.childrenFrom(caller, failed, { step, order }, depth);
     const questions = [...questionOrders(run)].flatMap(([id, at]) => (at >= order || id === step ? id : []));
     const repeated = new Set(children.map(({ id }) => id));
+    // A taken message exists only in its result. The replay reaches that only through the earlier rounds of its receive.
+    const lastTake = results.reduce(
+      (last, result) => (result.hasMessages ? Math.max(last, result.order) : last),
+      0,
+    );
     const discarded = results
+      .filter(({ kind, order: at }) => kind !== 'receive' || at > lastTake)
       .filter(({ kind, name, order: at }) =>
         kind === 'child' ? repeated.has(name) : kind !== 'record' && at >= order && at < Infinity,
       )

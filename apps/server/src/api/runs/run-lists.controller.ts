@@ -86,6 +86,9 @@ export class RunListsController {
       ...(status && { status }),
       ...(agent && { agent }),
       ...(parent && { parent }),
+      ...(query.taken_by && { taken_by: query.taken_by }),
+      ...(query.taken && { message: 'taken' }),
+      ...(query.trigger && { trigger: query.trigger }),
     };
     const { outcome, commitSeq } = await this.engine.read(
       { kind: 'query', ns: access.ns, prefix: RUN_IDS.run, type: RUN_TYPES.run, tags, order, limit, cursor },
@@ -105,7 +108,7 @@ export class RunListsController {
     filter: RunFilter,
     reply: FastifyReply,
   ): Promise<void> {
-    for (const field of ['thread', 'parent', 'min_seq'] as const)
+    for (const field of ['thread', 'parent', 'taken_by', 'taken', 'trigger', 'min_seq'] as const)
       if (query[field] !== undefined)
         throw invalidField(field, 'belongs to one namespace; name it instead of a pattern');
     if (query.order === 'id') throw invalidField('order', 'must be -commit_seq with a pattern');

@@ -16,6 +16,19 @@ export class ListRunsParameters extends PageParameters {
   @OptionalField(RUN_NAME, { description: 'Selects the children of this run. Not with a pattern' })
   parent?: string;
 
+  @OptionalField(RUN_NAME, {
+    description: 'Selects the messages that this run has taken. Not with a pattern',
+  })
+  taken_by?: string;
+
+  @OptionalField(oneOf(['true']), { description: 'Selects all taken messages. Not with a pattern' })
+  taken?: 'true';
+
+  @OptionalField(RUN_NAME, {
+    description: 'Selects the runs of this trigger, and their children. Not with a pattern',
+  })
+  trigger?: string;
+
   @OptionalField(TIME, { description: 'The last change of the runs is at or after this time (RFC 3339)' })
   since?: string;
 

@@ -13,14 +13,17 @@ class QuestionView {
 }
 
 class WaitView {
-  @ApiProperty({ enum: ['delay', 'worker', 'retry', 'question', 'sleep', 'child'], example: 'worker' })
+  @ApiProperty({
+    enum: ['delay', 'worker', 'retry', 'question', 'sleep', 'message', 'child'],
+    example: 'worker',
+  })
   type!: string;
 
   @ApiProperty({
     type: String,
     nullable: true,
     example: null,
-    description: 'The name of the question, the sleep or the child; for a worker, the agent',
+    description: 'The name of the question, the sleep, the receive or the child; for a worker, the agent',
   })
   name!: string | null;
 
@@ -114,6 +117,25 @@ export class RunView {
   @ApiProperty(JSON_VALUE)
   metadata!: unknown;
 
+  @ApiProperty({ type: String, nullable: true, example: null, description: 'The topic of a message' })
+  topic!: string | null;
+
+  @ApiProperty({
+    type: String,
+    nullable: true,
+    example: null,
+    description: 'The run that has taken this message',
+  })
+  taken_by!: string | null;
+
+  @ApiProperty({
+    type: Object,
+    nullable: true,
+    example: null,
+    description: 'The firing that has sent it: id, with due_at and missed, or with object_id and commit_seq',
+  })
+  trigger!: object | null;
+
   @ApiProperty({ type: [WaitView], description: 'The things that an unfinished run waits for' })
   waits_for!: readonly WaitView[];
 
@@ -136,7 +158,11 @@ function waitsOf(run: StoredRun): readonly WaitView[] {
   if (run.isDelayed) return [{ type: 'delay', name: null, until: run.text('start_at') }];
   const waits: WaitView[] = [
     ...run.questions.map(({ id, until = null }) => ({ type: 'question', name: id, until })),
-    ...run.sleeps.map(({ id, until = null }) => ({ type: 'sleep', name: id, until })),
+    ...run.sleeps.map(({ id, until = null, receives }) => ({
+      type: receives ? 'message' : 'sleep',
+      name: id,
+      until,
+    })),
     ...run.children.map((name) => ({ type: 'child', name, until: null })),
   ];
   if (run.status !== 'queued' || run.isPaused) return waits;
@@ -167,6 +193,9 @@ export function runJson(run: StoredRun, { capability }: Pick<Access, 'capability
     agent: JSON.stringify(run.text('agent')),
     parent: JSON.stringify(run.text('parent')),
     metadata: run.fields.get('metadata') ?? 'null',
+    topic: JSON.stringify(run.text('topic')),
+    taken_by: JSON.stringify(run.text('taken_by')),
+    trigger: run.fields.get('trigger') ?? 'null',
     waits_for: JSON.stringify(waitsOf(run)),
     created_seq: JSON.stringify(meta['created_seq']),
     created_at: JSON.stringify(meta['created_at'] ?? meta['ts']),

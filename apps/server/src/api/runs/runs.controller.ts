@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { Controller, Inject } from '@nestjs/common';
 import { ApiProperty, ApiTags } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
@@ -23,11 +22,10 @@ import { runJson, RunView } from './run.view';
 import {
   AnswerDto,
   EventsParameters,
-  millisecondsOf,
-  newRunOf,
   RetryDto,
   RUN_NAME,
   RunParameters,
+  sendOf,
   SendRunDto,
   ThreadDto,
 } from './runs.dto';
@@ -80,20 +78,7 @@ export class RunsController {
     errors: [...SEND_ERRORS, 'fence_stale'],
   })
   async send(request: ApiRequest<SendRunDto>, reply: ApiReply): Promise<void> {
-    const { body } = request;
-    const key = randomBytes(16).toString('hex');
-    const action = {
-      type: 'send',
-      id: body.id ?? randomBytes(16).toString('hex'),
-      thread: body.thread,
-      key,
-      ...newRunOf(body),
-      delayMs: millisecondsOf(body.delay_seconds),
-      ifBusy: body.if_busy ?? 'queue',
-      retentionSeconds: body.retention_seconds ?? LIMITS.runRetentionSecondsDefault,
-      retryOf: body.retry_of ?? undefined,
-      fence: fenceOf(request.headers),
-    } as const;
+    const action = { fence: fenceOf(request.headers), ...sendOf(request.body) };
     sendRun(request, reply, await this.commit(request, reply, action));
   }
 

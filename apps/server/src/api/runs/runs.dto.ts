@@ -1,6 +1,8 @@
+import { randomBytes } from 'node:crypto';
 import { IntersectionType } from '@nestjs/swagger';
 import { JsonNumber, LIMITS, type NewRun, type SendRun, stringifyExactJson } from '#contracts';
 import { isRunName } from '#state-machine';
+import { invalidField } from '../../http/errors';
 import {
   ANY_VALUE,
   Field,
@@ -96,11 +98,15 @@ export class SendRunDto extends IntersectionType(ThreadDto, NewRunDto) {
   })
   id?: string | null;
 
-  @OptionalField(oneOf(['queue', 'reject', 'interrupt']), {
+  @OptionalField(oneOf(['queue', 'reject', 'interrupt', 'join']), {
     default: 'queue',
-    description: 'Applies if the thread has unfinished runs',
+    description:
+      'Applies if the thread has unfinished runs. With join, an earlier run may take this one as a message',
   })
   if_busy?: SendRun['ifBusy'] | null;
+
+  @OptionalField(RUN_NAME, { description: 'With join: only a receive with this topic takes the message' })
+  topic?: string | null;
 
   @OptionalField(wholeNumber(1, LIMITS.ttlSeconds), {
     default: LIMITS.runRetentionSecondsDefault,
@@ -112,6 +118,23 @@ export class SendRunDto extends IntersectionType(ThreadDto, NewRunDto) {
     description: 'A finished run whose idempotency keys this one gets, and by default its agent and metadata',
   })
   retry_of?: string | null;
+}
+
+/** `field` is the place of the send in a batch. */
+export function sendOf(body: SendRunDto, field = ''): SendRun {
+  if (body.topic && body.if_busy !== 'join') throw invalidField(`${field}topic`, 'needs if_busy: join');
+  return {
+    type: 'send',
+    id: body.id ?? randomBytes(16).toString('hex'),
+    thread: body.thread,
+    key: randomBytes(16).toString('hex'),
+    ...newRunOf(body),
+    delayMs: millisecondsOf(body.delay_seconds),
+    ifBusy: body.if_busy ?? 'queue',
+    topic: body.topic ?? undefined,
+    retentionSeconds: body.retention_seconds ?? LIMITS.runRetentionSecondsDefault,
+    retryOf: body.retry_of ?? undefined,
+  };
 }
 
 export class AnswerDto {

@@ -7,13 +7,15 @@ export interface StoredResult {
   readonly digest: string;
   readonly name: string;
   /** `record`: the SDK, a framework or the server has stored it for itself. */
-  readonly kind: 'once' | 'error' | 'sleep' | 'child' | 'notes' | 'record';
+  readonly kind: 'once' | 'error' | 'sleep' | 'receive' | 'child' | 'notes' | 'record';
   /** `Infinity` for the mark that an earlier retry has left. */
   readonly order: number;
   /** The places of the calls inside its function, such as `once pay`. */
   readonly nested: readonly string[];
   /** Of a child: the id of its run. */
   readonly child?: string | undefined;
+  /** Of a `receive`: whether it has taken a message. */
+  readonly hasMessages: boolean;
   /** Of the record with the calls whose errors have ended an attempt. */
   readonly causes?: Causes | undefined;
 }
@@ -35,7 +37,7 @@ interface Body {
   readonly kind?: unknown;
   readonly call?: unknown;
   readonly order?: unknown;
-  readonly value?: { readonly id?: unknown } | null;
+  readonly value?: { readonly id?: unknown; readonly messages?: unknown } | null;
   readonly replay?: {
     readonly nested?: unknown;
     readonly notes?: unknown;
@@ -46,7 +48,8 @@ interface Body {
 
 const RECORDS: readonly unknown[] = ['successor', 'tries', 'causes'];
 
-function kindOf({ kind, call, replay }: Body): StoredResult['kind'] {
+function kindOf({ kind, call, value, replay }: Body): StoredResult['kind'] {
+  if (kind === 'messages' || (kind === 'sleep' && value?.messages !== undefined)) return 'receive';
   if (kind === 'sleep' || kind === 'child') return kind;
   if (kind === undefined) return replay?.checkpoint === true ? 'record' : 'once';
   if (replay?.notes !== undefined || call === 'closed_sleep') return 'notes';
@@ -64,6 +67,7 @@ export function storedResult(run: StoredRun, json: Uint8Array): StoredResult {
     order: typeof order === 'number' ? order : Infinity,
     nested: Array.isArray(replay?.nested) ? replay.nested.map(String) : [],
     child: body.kind === 'child' && isRunName(value?.id) ? value.id : undefined,
+    hasMessages: body.kind === 'messages' && Array.isArray(value) && value.length > 0,
     causes: replay?.causes,
   };
 }

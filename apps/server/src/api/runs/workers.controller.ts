@@ -9,6 +9,7 @@ import {
   type Fence,
   type Lease,
   LIMITS,
+  parseExactJson,
   RUN_IDS,
   RUN_TYPES,
   type RunReport,
@@ -60,6 +61,12 @@ const LISTENER_HEADER = {
 const SUSPECTS_HEADER = {
   name: 'Run-Suspects',
   description: '0 or 1: the number of runs that the worker takes although they may have killed other workers',
+  example: '1',
+};
+
+const WAKES_HEADER = {
+  name: 'Run-Wakes',
+  description: '1 if the worker supports receive and triggers. Others get no run that needs those',
   example: '1',
 };
 
@@ -153,6 +160,9 @@ class ClaimedRunView extends JournalView {
   @ApiProperty({ required: false, example: true, description: 'The run may have killed its last workers' })
   suspect?: true;
 
+  @ApiProperty({ required: false, example: true, description: 'All nodes support messages' })
+  can_receive?: true;
+
   @ApiProperty({ type: LeaseView, description: 'The lease of the thread' })
   lease!: LeaseView;
 
@@ -182,6 +192,9 @@ class ReportedView {
     description: 'The run stays idle, because its namespace has reached max_running',
   })
   held_back?: true;
+
+  @ApiProperty({ type: [Object], required: false, example: [], description: 'The result of its take' })
+  messages?: unknown;
 }
 
 interface Claimed {
@@ -214,7 +227,7 @@ export class WorkersController {
     response: ClaimedRunView,
     isArray: true,
     empty: 'No run is queued',
-    headers: [...IDEMPOTENCY_HEADERS, LISTENER_HEADER, SUSPECTS_HEADER, PREFER_PACKED_HEADER],
+    headers: [...IDEMPOTENCY_HEADERS, LISTENER_HEADER, SUSPECTS_HEADER, WAKES_HEADER, PREFER_PACKED_HEADER],
     errors: ['idempotency_key_reused', 'too_many_watchers', 'overloaded', 'not_ready', 'storage_full'],
   })
   async claim(request: ApiRequest<ClaimRunsDto>, reply: ApiReply): Promise<void> {
@@ -228,6 +241,7 @@ export class WorkersController {
       timeoutMs: millisecondsOf(body.timeout_seconds),
       listener: listenerOf(request),
       takesSuspect: takesSuspect(request),
+      supportsWakes: request.headers['run-wakes'] === '1' || undefined,
       agents: body.agents ?? undefined,
       permit: access.capability?.token.permit?.name,
     };
@@ -329,7 +343,7 @@ export class WorkersController {
         outcomes.filter(({ outcome }) => outcome.kind === 'skipped').map(({ at, report }) => [at, report]),
       );
     }
-    sendJson(reply, position, JSON.stringify(views));
+    sendJson(reply, position, stringifyExactJson(views));
   }
 
   private async sendPoolClaim(
@@ -388,7 +402,8 @@ export class WorkersController {
     const isListening = run.listener !== undefined && run.stay?.token === lease.token;
     const listener = isListening ? `"listener":${JSON.stringify(run.listener)},` : '';
     const suspect = run.value('suspect') === true ? '"suspect":true,' : '';
-    const fence = tenancy ? `"tenancy":${JSON.stringify(tenancy)},` : '';
+    // The same rules have brought the tenancy and messages.
+    const fence = tenancy ? `"tenancy":${JSON.stringify(tenancy)},"can_receive":true,` : '';
     return `{"run":${runJson(run)},${listener}${suspect}${fence}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
   }
 }
@@ -426,6 +441,7 @@ function viewOf(outcome: CallOutcome): object {
     status: 200,
     stopping: reported?.isStopping ?? false,
     held_back: reported?.isHeldBack,
+    messages: reported?.messagesJson && parseExactJson(reported.messagesJson),
   } satisfies ReportedView;
 }
 

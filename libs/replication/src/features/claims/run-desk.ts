@@ -1,4 +1,11 @@
-import { agentsOf, type ClaimRequest, matchesPattern, StateError, type WorkerSettings } from '#contracts';
+import {
+  agentsOf,
+  type ClaimRequest,
+  matchesPattern,
+  type ServedAgents,
+  StateError,
+  type WorkerSettings,
+} from '#contracts';
 import {
   type FreeQueue,
   nextFirstQueue,
@@ -53,7 +60,7 @@ interface WaitingWorker {
   readonly refuse: (error: Error) => void;
 }
 
-export const agentNamesOf = (worker: Pick<WorkerSettings, 'agent' | 'agents'>): readonly string[] =>
+export const agentNamesOf = (worker: ServedAgents): readonly string[] =>
   [...new Set(agentsOf(worker).map((agent) => agent ?? NO_AGENT))].sort();
 
 /**

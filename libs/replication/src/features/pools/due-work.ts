@@ -44,7 +44,7 @@ export class DueWork {
   ) {}
 
   async read({ patterns, agents, permits }: WorkRequest, options: ReadOptions): Promise<Work> {
-    const request = { patterns, agents: agents && agentNamesOf({ agents }) };
+    const request = { patterns, agents: agents && agentNamesOf({ agents, supportsWakes: true }) };
     const unread = new GroupFailures();
     const groups = this.groups.remembered(patterns).keys();
     const [offers, states] = await Promise.all([
