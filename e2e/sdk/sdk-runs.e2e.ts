@@ -22,6 +22,7 @@ interface Call {
   readonly thread?: string;
   readonly input?: unknown;
   readonly if_busy?: SendOptions['ifBusy'];
+  readonly topic?: string;
   readonly retry_of?: string;
   readonly agent?: string;
   readonly metadata?: unknown;
@@ -58,7 +59,10 @@ async function eventsOf(runs: Runs, id: string, { after, take }: Call = {}): Pro
 }
 
 const snakeCase = (value: unknown): unknown =>
-  value && JSON.parse(JSON.stringify(value).replaceAll('"waitsFor"', '"waits_for"'));
+  value &&
+  JSON.parse(
+    JSON.stringify(value).replaceAll('"waitsFor"', '"waits_for"').replaceAll('"takenBy"', '"taken_by"'),
+  );
 
 /** Answers the questions of a run until it is finished. */
 async function approved(runs: Runs, id: string): Promise<Run> {
@@ -110,6 +114,7 @@ describe.each([
         runs.send(call.thread ?? thread, call.input, {
           id: first,
           ifBusy: call.if_busy,
+          topic: call.topic,
           retryOf: call.retry_of,
           ...{
             agent,

@@ -78,6 +78,9 @@ const STEPS = {
   nap: (run, [name, seconds]) => (isOnePass(run) ? undefined : run.sleep(name, seconds)),
   call: (run, { name, input, ...options }) =>
     isOnePass(run) ? perform(run, input) : run.call(name, input, options),
+  async receive(run, name, { topic, timeout_seconds: timeoutSeconds }) {
+    return (await run.receive(name, { topic, timeoutSeconds })).map(({ input }) => input);
+  },
   recurse: (run, count) =>
     Promise.all(Array.from({ length: count }, (_, at) => run.call(`${at}`, [{ recurse: count }]))),
   async question(run, { id, data, timeout }) {
@@ -205,7 +208,7 @@ async function perform(run, steps) {
   const results = [];
   for (const step of steps) {
     const [[name, argument]] = Object.entries(step);
-    results.push(await STEPS[name](run, argument));
+    results.push(await STEPS[name](run, argument, step));
   }
   return results.filter((result) => result !== undefined);
 }

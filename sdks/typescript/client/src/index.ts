@@ -89,6 +89,7 @@ export {
   currentRun,
   type EmitOptions,
   type OnceOptions,
+  type ReceiveOptions,
   type RunAdapter,
   type RunContext,
   type RunHandler,
@@ -102,8 +103,10 @@ export {
   type Run,
   type RunAnswer,
   type RunEvent,
+  type RunMessage,
   type RunQuestion,
   type RunStatus,
+  type RunTrigger,
   type RunWait,
   validOutput,
 } from './runs/run.js';

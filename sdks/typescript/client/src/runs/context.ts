@@ -1,7 +1,7 @@
 // The context that a handler gets for its run.
 import type { Fence } from '../lease/fence.js';
 import type { Lease } from '../lease/lease.js';
-import type { OutputEvent, RunAnswer } from './run.js';
+import type { OutputEvent, RunAnswer, RunMessage, RunTrigger } from './run.js';
 
 /**
  * Calls the function of `once` again after an error, with the same key, before the handler sees that error. If the handler
@@ -48,6 +48,14 @@ export interface AskOptions {
   readonly suspend?: boolean | undefined;
 }
 
+/** Options of `receive`. */
+export interface ReceiveOptions {
+  /** Takes the messages with this topic. Default: those without a topic. */
+  readonly topic?: string | undefined;
+  /** Returns `[]` if no message has come after this time. With 0 or less, it doesn't wait. Default: no limit. */
+  readonly timeoutSeconds?: number | undefined;
+}
+
 /** A unit of a framework's work that a replay either runs from its start or skips, such as a node or a tool call. */
 export interface RunTask {
   /** Unique within the run, and the same in every attempt. */
@@ -60,7 +68,7 @@ export interface RunTask {
 
 /** The hook of a framework. Its functions run in the asynchronous context of the calling code. */
 export interface RunAdapter {
-  /** Returns the task that calls `once`, `ask`, `sleep` or `call`. A replay keeps the order of calls within each task. */
+  /** Returns the task that calls `once`, `ask`, `sleep`, `call` or `receive`. A replay keeps the order of calls within each task. */
   readonly taskOf?: () => RunTask | undefined;
   /** Called at the start of each wait. The function that it returns is called at the end, with the error if there is one. */
   readonly onWait?: () => ((error?: unknown) => void) | undefined;
@@ -94,6 +102,12 @@ export interface RunContext<Input = unknown> {
   readonly agent: string | null;
   /** The id of the run that has called this one. */
   readonly parent: string | null;
+  /** The topic, if this run is a message that no run has taken; otherwise `null`. A worker always sets it. */
+  readonly topic?: string | null;
+  /** The firing that has sent the run; otherwise `null`. A worker always sets it. */
+  readonly trigger?: RunTrigger | null;
+  /** Whether all nodes support messages. If not, `receive` throws an error with the code `not_ready`. A worker always sets it. */
+  readonly canReceive?: boolean;
   /** The number of this attempt, from 1. */
   readonly attempt: number;
   /** Whether earlier attempts have left answers or results of `once` that this one has not reached yet. */
@@ -165,6 +179,8 @@ export interface RunContext<Input = unknown> {
   ) => Promise<Awaited<Branch extends () => infer Result ? Result : Branch>>;
   /** Calls a function that a shutdown or a suspension lets finish, as it does one of `once`. Its result is not stored. */
   readonly hold: <Result>(work: () => Result | Promise<Result>) => Promise<Result>;
+  /** See {@link WorkerRunContext.receive}. A worker always sets it. */
+  readonly receive?: WorkerRunContext<Input>['receive'];
   /** See {@link WorkerRunContext.spawn}. A worker always sets it. */
   readonly spawn?: (branch: () => unknown) => void;
   /** For frameworks: sets their hook. Call it at the start of the handler. */
@@ -180,6 +196,26 @@ export interface RunContext<Input = unknown> {
 
 /** The context that `serve` passes to a handler. */
 export interface WorkerRunContext<Input = unknown> extends RunContext<Input> {
+  /** The topic, if this run is a message that no run has taken; otherwise `null`. */
+  readonly topic: string | null;
+  /** The firing that has sent the run; otherwise `null`. */
+  readonly trigger: RunTrigger | null;
+  /** Whether all nodes support messages. If not, `receive` throws an error with the code `not_ready`. */
+  readonly canReceive: boolean;
+  /**
+   * Takes the messages that are queued behind this run for its agent, as many as fit into a result, and returns them oldest
+   * first. It waits like `ask` until there is one. A loop may repeat the name, and a replay gets the same messages. So does
+   * another try of a `once` around it.
+   *
+   * A call that loses a `race` takes nothing, and the next call with its name and topic keeps its deadline. `Promise.race`
+   * leaves its losers open, so they take messages that the handler never reads.
+   *
+   * @typeParam Message - The input of the messages.
+   */
+  readonly receive: <Message = Input>(
+    name: string,
+    options?: ReceiveOptions,
+  ) => Promise<RunMessage<Message>[]>;
   /** Starts a parallel branch. Its error fails the attempt, and the end of the handler ends it. */
   readonly spawn: (branch: () => unknown) => void;
 }

@@ -23,11 +23,37 @@ export interface RunAnswer extends RunQuestion {
 /** Something that an unfinished run waits for. */
 export interface RunWait {
   /** `delay`: that of `send`. `worker`: a free worker of its agent, or its turn on the thread. */
-  readonly type: 'delay' | 'worker' | 'retry' | 'question' | 'sleep' | 'child';
-  /** The name of the question, the sleep or the child; for a worker, the agent. */
+  readonly type: 'delay' | 'worker' | 'retry' | 'question' | 'sleep' | 'child' | 'message';
+  /** The name of the question, the sleep, the child or the `receive`; for a worker, the agent. */
   readonly name: string | null;
   /** The time at which the wait ends, RFC 3339. */
   readonly until: string | null;
+}
+
+/** A message that `receive` has taken. */
+export interface RunMessage<Input = unknown> {
+  /** The id of the run as which it was sent. */
+  readonly id: string;
+  /** The JSON value that was sent. */
+  readonly input: Input;
+  /** The JSON value that was sent for the application. */
+  readonly metadata: unknown;
+  /** The sender: the subject of the token or, on a server without keys, the client's `actor`. */
+  readonly by: string | null;
+}
+
+/** The firing that has sent a run. That of a schedule has `dueAt` and `missed`; that of a change has the other two fields. */
+export interface RunTrigger {
+  /** The id of the trigger. */
+  readonly id: string;
+  /** The time at which the firing was due, RFC 3339. */
+  readonly dueAt?: string;
+  /** The number of other due times for which this run stands, counted up to 1,000. */
+  readonly missed?: number;
+  /** The id of the changed object. */
+  readonly objectId?: string;
+  /** The commit position of its change. */
+  readonly commitSeq?: number;
 }
 
 /** One turn of an agent on a thread. */
@@ -60,13 +86,19 @@ export interface Run<Input = unknown, Output = unknown> {
   readonly continues?: string | null;
   /** The id of the run that continues this failed one; otherwise `null`. */
   readonly successor?: string | null;
+  /** The topic of a message; otherwise `null`. */
+  readonly topic?: string | null;
+  /** The id of the run that has taken this message, which is then `done` without an output; otherwise `null`. */
+  readonly takenBy?: string | null;
+  /** The firing that has sent it; otherwise `null`. */
+  readonly trigger?: RunTrigger | null;
   /** The agent whose workers serve it. */
   readonly agent: string | null;
   /** The id of the run that has called it. */
   readonly parent: string | null;
   /** The JSON value that was sent for the application. */
   readonly metadata: unknown;
-  /** The things that it waits for. A run that waits only for a time or for children is `queued`. */
+  /** The things that it waits for. A run that waits only for a time, children or messages is `queued`. */
   readonly waitsFor: readonly RunWait[];
   /** The time at which it was sent, RFC 3339. */
   readonly createdAt: string;
@@ -112,7 +144,10 @@ export type RunEvent =
       /** The last event. */
       readonly type: 'end';
       /** The result of the run. */
-      readonly data: Pick<Run, 'status' | 'output' | 'error'>;
+      readonly data: Pick<Run, 'status' | 'output' | 'error'> & {
+        /** Set for a taken message: the id of its taker, whose events have the response. */
+        readonly taken_by?: string | null;
+      };
       /** The number of the event. */
       readonly offset: number;
     };

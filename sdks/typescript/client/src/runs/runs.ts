@@ -34,9 +34,12 @@ export interface SendOptions extends ChildOptions {
   readonly id?: string | undefined;
   /**
    * If the thread has unfinished runs, `queue` (the default) waits behind them, `reject` throws `ThreadBusyError`, and
-   * `interrupt` stops them first.
+   * `interrupt` stops them first, except unstarted messages. `join` sends a message: it waits like `queue`, but an earlier
+   * run of the same thread and agent can take it with `receive`.
    */
-  readonly ifBusy?: 'queue' | 'reject' | 'interrupt' | undefined;
+  readonly ifBusy?: 'queue' | 'reject' | 'interrupt' | 'join' | undefined;
+  /** With `ifBusy: 'join'`: only a `receive` with this topic takes the message. Default: one without a topic. */
+  readonly topic?: string | undefined;
   /** The run is only stored while this lease of the same namespace is held, such as `run.lease`. */
   readonly lease?: Fence | undefined;
   /** The id of a finished run. The functions of `once` get the same idempotency keys as in that run. */
@@ -53,6 +56,12 @@ export interface ListRunsOptions {
   readonly agent?: string | undefined;
   /** The id of the run that has called them. */
   readonly parent?: string | undefined;
+  /** The id of the run that has taken them as messages. */
+  readonly takenBy?: string | undefined;
+  /** With `true`, selects the messages that any run has taken. */
+  readonly taken?: true | undefined;
+  /** The id of the trigger that has sent them. */
+  readonly trigger?: string | undefined;
   /** Their last change is at this time or later: a `Date` or an RFC 3339 string. */
   readonly since?: Date | string | undefined;
   /** Their last change is before this time. */
@@ -139,6 +148,7 @@ export class Runs<Input = unknown, Output = unknown> {
     {
       id = randomId(),
       ifBusy = 'queue',
+      topic,
       lease,
       retryOf,
       agent,
@@ -148,15 +158,18 @@ export class Runs<Input = unknown, Output = unknown> {
     }: SendOptions = {},
   ): Promise<Run<Input, Output>> {
     const { single } = this;
-    if (!['queue', 'reject', 'interrupt'].includes(ifBusy))
+    if (!['queue', 'reject', 'interrupt', 'join'].includes(ifBusy))
       throw new ConfigurationError(
-        `ifBusy is ${JSON.stringify(ifBusy)}; use 'queue', 'reject' or 'interrupt'`,
+        `ifBusy is ${JSON.stringify(ifBusy)}; use 'queue', 'reject', 'interrupt' or 'join'`,
       );
+    if (topic !== undefined && ifBusy !== 'join')
+      throw new ConfigurationError("only a message has a topic; add ifBusy: 'join'");
     const names = { id: checkedName('id of a run', id), thread: checkedName('thread', thread) };
     const body = {
       ...names,
       input,
       if_busy: ifBusy,
+      topic: topic === undefined ? undefined : checkedName('topic', topic),
       retention_seconds: this.retentionSeconds,
       retry_of: retryOf,
       agent: agent === undefined ? undefined : checkedName('agent', agent),
@@ -180,13 +193,26 @@ export class Runs<Input = unknown, Output = unknown> {
     return this.runOf(await this.single.get(id));
   }
 
-  /** Returns the matching runs in the order of sending. With a pattern, `thread` and `parent` are refused. */
-  async list({ thread, status, agent, parent, since, until, limit }: ListRunsOptions = {}): Promise<
-    Run<Input, Output>[]
-  > {
+  /** Returns the matching runs in the order of sending. With a pattern, `thread`, `parent`, `takenBy`, `taken` and `trigger` are refused. */
+  async list({
+    thread,
+    status,
+    agent,
+    parent,
+    takenBy,
+    taken,
+    trigger,
+    since,
+    until,
+    limit,
+  }: ListRunsOptions = {}): Promise<Run<Input, Output>[]> {
     const { isPool } = this.routes;
     if (isPool && (thread !== undefined || parent !== undefined))
       throw this.patternError('a thread or a parent');
+    if (isPool && (takenBy !== undefined || taken !== undefined || trigger !== undefined))
+      throw this.patternError('takenBy, taken or trigger');
+    if (taken !== undefined && taken !== true)
+      throw new ConfigurationError(`taken is ${JSON.stringify(taken)}; use true, or omit it`);
     if (status !== undefined && !STATUSES.includes(status))
       throw new ConfigurationError(
         `unknown status ${JSON.stringify(status)}; use one of ${STATUSES.join(', ')}`,
@@ -195,6 +221,9 @@ export class Runs<Input = unknown, Output = unknown> {
       ...(thread !== undefined && { thread: checkedName('thread', thread) }),
       ...(agent !== undefined && { agent: checkedName('agent', agent) }),
       ...(parent !== undefined && { parent: checkedName('id of a run', parent) }),
+      ...(takenBy !== undefined && { taken_by: checkedName('id of a run', takenBy) }),
+      ...(taken && { taken: 'true' }),
+      ...(trigger !== undefined && { trigger: checkedName('id of a trigger', trigger) }),
       ...(status && { status }),
       ...(since !== undefined && { since: timeOf('since', since) }),
       ...(until !== undefined && { until: timeOf('until', until) }),

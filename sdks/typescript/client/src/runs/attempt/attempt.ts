@@ -3,11 +3,12 @@ import { ChildRunError, ConfigurationError, RunFailed } from '../../errors.js';
 import { jsonBytes } from '../../streams/content.js';
 import { textOf } from '../../work.js';
 import { endAfter, isPossibleTimeout, isTimeoutError, type Obstacle, replayError } from './attempt-end.js';
-import type { EmitOptions, StepRetry, WorkerRunContext } from '../context.js';
+import type { EmitOptions, ReceiveOptions, StepRetry, WorkerRunContext } from '../context.js';
 import { Driver, type DriverSettings, type OuterAction } from './driver.js';
 import { Effects } from './calls/effects.js';
 import { OvertakenResults } from '../fallbacks/overtaken-results.js';
 import { EarlierSteps } from './calls/earlier-steps.js';
+import { Inbox, isImmediate } from './calls/inbox.js';
 import { verdictOn } from './causes.js';
 import { isInterruption, UnreadErrors } from './unread-errors.js';
 import { Journal, placeOf } from './journal.js';
@@ -16,8 +17,8 @@ import { Output } from './output/output.js';
 import type { AttemptLog, AttemptParts } from './parts.js';
 import { Races } from './calls/races.js';
 import type { Closing } from '../replay/messages.js';
-import type { ClaimedRun, JournalPage, Outcomes } from '../protocol/routes.js';
-import { type OutputEvent, validOutput } from '../run.js';
+import { type ClaimedRun, type JournalPage, type Outcomes, triggerOf } from '../protocol/routes.js';
+import { type OutputEvent, type RunMessage, validOutput } from '../run.js';
 import type { Slots } from '../slots.js';
 import { Stay } from './stay.js';
 import { causesOf, isErrorOf } from '../stored-errors.js';
@@ -55,6 +56,7 @@ export class Attempt {
   private readonly earlier: EarlierSteps;
   private readonly effects: Effects;
   private readonly waits: Waits;
+  private readonly inbox: Inbox;
   private readonly stay: Stay;
   /** The outcomes that have arrived before the journal was complete. */
   private readonly earlyOutcomes: Outcomes[] = [];
@@ -93,6 +95,7 @@ export class Attempt {
     });
     this.races = new Races(driver, this.unread.report);
     this.waits = new Waits(this.parts, this.earlier);
+    this.inbox = new Inbox(this.parts, this.waits, () => this.hasFinished && 'output' in this.outcome);
     this.stay = new Stay(this.parts, this.waits, worker.slots);
   }
 
@@ -132,6 +135,9 @@ export class Attempt {
       metadata: run.metadata,
       agent: run.agent,
       parent: run.parent,
+      topic: run.topic ?? null,
+      trigger: triggerOf(run),
+      canReceive: claimed.can_receive === true,
       attempt: run.attempts,
       lease: claimed.lease,
       tenancy: claimed.tenancy,
@@ -177,6 +183,7 @@ export class Attempt {
         this.wait(placeOf('child', name), (id) =>
           waits.call(id, name, input ?? null, options),
         ) as Promise<never>,
+      receive: (name, options) => this.receiveMessages(name, options) as Promise<never>,
       spawn: (branch) => this.spawn(branch),
       race: (branches) =>
         races.admitBranch((inBranch) =>
@@ -320,6 +327,12 @@ export class Attempt {
     return this.wait(placeOf('sleep', name), (id) => this.waits.sleep(id, name, seconds));
   }
 
+  private receiveMessages(name: string, options: ReceiveOptions | undefined): Promise<RunMessage[]> {
+    const work = (id: number): Promise<RunMessage[]> => this.inbox.receive(id, name, options);
+    const place = placeOf('messages', name);
+    return this.wait(place, work, { isBrief: isImmediate(options?.timeoutSeconds) });
+  }
+
   private async emit(data: unknown, { step, wait = true }: EmitOptions = {}): Promise<void> {
     const { driver, journal, output, reports } = this.parts;
     const { effects } = driver.scopes;
@@ -344,15 +357,22 @@ export class Attempt {
     await commit.finally(() => driver.send({ type: 'finish', id }));
   }
 
-  private wait<Result>(place: string, work: (id: number) => Promise<Result>): Promise<Result> {
+  /** A call that `isBrief` waits only for a response, so neither the worker nor a framework prepares for a wait. */
+  private wait<Result>(
+    place: string,
+    work: (id: number) => Promise<Result>,
+    { isBrief = false } = {},
+  ): Promise<Result> {
     const { claimed, driver } = this.parts;
     const id = driver.nextId();
-    if (claimed.listener !== undefined) this.worker.listen();
-    const onEnd = driver.adapter.onWait?.();
+    if (claimed.listener !== undefined && !isBrief) this.worker.listen();
+    const onEnd = isBrief ? undefined : driver.adapter.onWait?.();
     const waiting = this.whileOpen(() => work(id));
     if (onEnd) waiting.then(() => onEnd(), onEnd).catch((error: unknown) => driver.fail(error as Error));
     waiting.catch((error: unknown) => this.noteRefusal(error));
-    return this.races.admit(this.unread.watch(place, waiting), [id], () => this.wait(place, work));
+    return this.races.admit(this.unread.watch(place, waiting), [id], () =>
+      this.wait(place, work, { isBrief }),
+    );
   }
 
   private async whileOpen<Result>(work: () => Promise<Result>): Promise<Result> {

@@ -16,7 +16,7 @@ import { MAX_TIMER_MS } from '../run.js';
 import { type Branch, Scopes } from './scopes.js';
 
 const REASONS = {
-  waits: 'waits for an answer, a time or a child',
+  waits: 'waits for an answer, a time, a child or a message',
   stopped: 'was stopped',
   shutdown: 'continues on another worker',
   lost: 'has lost its lease',
@@ -66,6 +66,8 @@ export class Driver {
   private isBatchOpen = false;
   private readonly pending = new Map<number, Pending>();
   private readonly controller = new AbortController();
+  /** The take under way: the number of its call, and a promise for the end of the handler's reaction to it. */
+  private taking: { readonly callId: number; readonly over: Promise<void> } | undefined;
   private isSignalUsed = false;
   private timer: ReturnType<typeof setTimeout> | undefined;
   private drainTimer: ReturnType<typeof setTimeout> | undefined;
@@ -158,14 +160,7 @@ export class Driver {
 
   async hold<Result>(work: () => Result | Promise<Result>): Promise<Result> {
     const id = this.nextId();
-    this.throwIfInterrupted();
-    const started = new Promise<void>((resolve, reject) => {
-      const start = (): void => {
-        this.pending.delete(id);
-        resolve();
-      };
-      this.pending.set(id, { start, deliver: start, reject });
-    });
+    const started = this.untilStart(id);
     this.send({ type: 'hold', id, parent: this.scopes.parent });
     if (this.pending.has(id)) await started;
     try {
@@ -173,6 +168,31 @@ export class Driver {
     } finally {
       this.send({ type: 'finish', id });
     }
+  }
+
+  /** Sends the request with which a call of `receive` takes its messages. Call it in reaction to that call's outcome. */
+  async take<Result>(callId: number, request: () => Promise<Result>): Promise<Result> {
+    const id = this.nextId();
+    this.joinBranches({ id: callId, kind: 'sleep' });
+    const started = this.untilStart(id);
+    this.send({ type: 'take', id, parent: this.scopes.parent });
+    if (this.pending.has(id)) await started;
+    let end = (): void => undefined;
+    this.taking = { callId, over: new Promise((resolve) => (end = resolve)) };
+    try {
+      return await request();
+    } finally {
+      this.taking = undefined;
+      // Before the machine settles, so that a race is decided before the next outcome.
+      setImmediate(end);
+      this.send({ type: 'finish', id });
+    }
+  }
+
+  /** If one of these branches is taking messages, returns a promise that resolves when it has reacted to them. */
+  takeWithin(branches: Iterable<Branch>): Promise<void> | undefined {
+    const { taking } = this;
+    return taking && [...branches].some(({ waits }) => waits.has(taking.callId)) ? taking.over : undefined;
   }
 
   noteDisplacement(): void {
@@ -224,6 +244,17 @@ export class Driver {
     const { lease } = this.claimed;
     if (!this.isClosed && (!lease.isHeld || lease.isOverdue)) this.interrupt('lost');
     if (this.reason) throw ignoreIfUnhandled(this.signal.reason as Error);
+  }
+
+  private untilStart(id: number): Promise<void> {
+    this.throwIfInterrupted();
+    return new Promise((resolve, reject) => {
+      const start = (): void => {
+        this.pending.delete(id);
+        resolve();
+      };
+      this.pending.set(id, { start, deliver: start, reject });
+    });
   }
 
   /** No timer fires before the next microtask. */

@@ -1,15 +1,24 @@
 // The results and notes of a run's earlier attempts, how far this attempt has replayed them, and its own notes.
 import type { Reports } from '../protocol/outbox.js';
 import type { CallKind, Note } from '../replay/messages.js';
-import type { ClaimedRun, ReplayHints, StoredNote, StoredResult } from '../protocol/routes.js';
+import type { ClaimedRun, ReplayHints, RunJson, StoredNote, StoredResult } from '../protocol/routes.js';
 import type { Effect } from './scopes.js';
 
 /** Names a result or a wait. Names have no line breaks. */
-export const placeOf = (kind: CallKind | 'error', name: string, call?: string): string =>
+export const placeOf = (kind: CallKind | 'error' | 'messages', name: string, call?: string): string =>
   call === undefined ? `${kind} ${name}` : `${kind} ${name}\n${call}`;
 
 export const placeOfResult = ({ kind, name, call }: StoredResult): string =>
   placeOf(kind ?? 'once', name, call);
+
+/** The places of the open waits of a run. */
+export const placesOfWaits = (run: RunJson): Set<string> =>
+  new Set(
+    run.waits_for.flatMap(({ type, name }) => {
+      const kind = type === 'message' ? 'sleep' : type;
+      return kind === 'question' || kind === 'sleep' || kind === 'child' ? placeOf(kind, name ?? '') : [];
+    }),
+  );
 
 const NOTES_NAME = 'agentstate.notes';
 /** So many notes with the longest names fit into a request. */
@@ -37,8 +46,7 @@ export class Journal {
     private readonly onReach: (place: string) => void,
     private readonly onProgress: () => void,
   ) {
-    const waits = claimed.run.waits_for.filter(({ type }) => ['question', 'sleep', 'child'].includes(type));
-    this.unreachedWaits = new Set(waits.map(({ type, name }) => placeOf(type as CallKind, name ?? '')));
+    this.unreachedWaits = placesOfWaits(claimed.run);
     // The first attempt has no failure to forgive.
     this.hasReportedProgress = claimed.run.attempts === 1 && !claimed.suspect;
     for (const { id } of claimed.run.answers) this.unreached.add(placeOf('question', id));
@@ -65,11 +73,12 @@ export class Journal {
     return this.notes.filter((note) => 'call' in note);
   }
 
-  /** The stored effects and children that the handler has not called. */
+  /** The stored effects, children and takes that the handler has not called. */
   get unreachedEffects(): readonly string[] {
     return [...this.unreached].flatMap((place) => {
       const result = this.results.get(place);
-      return result && result.kind !== 'sleep' ? result.name : [];
+      const isEmptyTake = result?.kind === 'messages' && (result.value as readonly unknown[]).length === 0;
+      return result && result.kind !== 'sleep' && !isEmptyTake ? result.name : [];
     });
   }
 

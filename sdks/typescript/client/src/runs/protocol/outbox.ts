@@ -3,7 +3,7 @@ import { ApiError, apiError } from '../../errors.js';
 import { isTransient } from '../../transport/sender.js';
 import { wellFormedJson } from '../../unicode.js';
 import type { ClaimedRun, Reported, RunRoutes, StoredQuestion, StoredResult } from './routes.js';
-import type { OutputEvent, RunEvent } from '../run.js';
+import type { OutputEvent, RunEvent, RunMessage } from '../run.js';
 
 export type Message = Pick<OutputEvent, 'data' | 'step'> & { readonly type: RunEvent['type'] };
 
@@ -29,7 +29,14 @@ export interface StayReport {
   readonly place?: string | undefined;
 }
 
+/** Selects the messages for a result with this name. */
+export interface Take {
+  readonly name: string;
+  readonly topic: string | undefined;
+}
+
 export type WaitStart =
+  | (Take & { readonly type: 'receive'; readonly seconds: number | undefined })
   | { readonly type: 'sleep'; readonly name: string; readonly seconds: number }
   | { readonly type: 'close_sleep'; readonly name: string }
   | { readonly type: 'child'; readonly name: string; readonly input: unknown };
@@ -53,11 +60,12 @@ export const isRefusedContent = (error: unknown): error is ApiError =>
   error instanceof ApiError && (error.status === 400 || error.status === 413 || isOverQuota(error));
 
 interface Item {
-  readonly field: 'events' | 'results' | 'starts' | 'progress' | 'stay' | 'end';
+  readonly field: 'events' | 'results' | 'starts' | 'progress' | 'take' | 'stay' | 'end';
   readonly json: string;
   /** It must not be stored behind a gap in the output. */
   readonly needsOutput: boolean;
   readonly isAwaited: boolean;
+  readonly onResponse?: (response: Reported) => void;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
@@ -121,6 +129,14 @@ export class Reports {
     return this.add({ field: 'starts', json, needsOutput: false, isAwaited: true });
   }
 
+  async takeMessages(take: Take): Promise<RunMessage[]> {
+    let messages: RunMessage[] = [];
+    const onResponse = (response: Reported): void => void (messages = response.messages ?? []);
+    const json = wellFormedJson(take);
+    await this.add({ field: 'take', json, needsOutput: false, isAwaited: true, onResponse });
+    return messages;
+  }
+
   stay(stay: StayReport): Promise<void> {
     return this.add({ field: 'stay', json: wellFormedJson(stay), needsOutput: true, isAwaited: true });
   }
@@ -157,6 +173,8 @@ export class Reports {
       [count, characters] = [count + 1, characters + json.length];
       // The server applies it last, and appends the events of its questions.
       if (field === 'stay') break;
+      // A report has at most one take, and no end with it.
+      if (field === 'take') break;
     }
     if (count === 0) return undefined;
     const sent = (this.sent = this.waiting.splice(0, count));
@@ -169,16 +187,20 @@ export class Reports {
     const lists = (['events', 'results', 'starts'] as const).map(
       (name) => joined(name) && `"${name}":[${joined(name)}]`,
     );
-    const values = (['progress', 'stay', 'end'] as const).map(
+    const values = (['progress', 'take', 'stay', 'end'] as const).map(
       (name) => joined(name) && `"${name}":${joined(name)}`,
     );
     return `{${[head, ...lists, ...values].filter(Boolean).join(',')}}`;
   }
 
-  accepted({ stopping, held_back: isHeldBack = false }: Reported): void {
+  accepted(response: Reported): void {
+    const { stopping, held_back: isHeldBack = false } = response;
     if (this.sent.some(({ field }) => field === 'stay')) this.isHeldBack = isHeldBack;
     this.seq += 1;
-    for (const { resolve } of this.settled()) resolve();
+    for (const { onResponse, resolve } of this.settled()) {
+      onResponse?.(response);
+      resolve();
+    }
     if (stopping) this.interrupt('stopped');
   }
 

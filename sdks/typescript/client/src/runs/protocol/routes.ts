@@ -15,12 +15,30 @@ import { CONNECTION_DEFAULTS, EventConnection } from '../../watch/connection.js'
 import { CLAIM_WAIT_MS } from '../../work.js';
 import type { Note } from '../replay/messages.js';
 import type { PoolLimits } from './request-limit.js';
-import { checkedName, isPattern, type Run, type RunEvent, type RunQuestion, type RunWait } from '../run.js';
+import {
+  checkedName,
+  isPattern,
+  type Run,
+  type RunEvent,
+  type RunMessage,
+  type RunQuestion,
+  type RunTrigger,
+  type RunWait,
+} from '../run.js';
 
 /** A run as the server sends it. */
-export interface RunJson extends Omit<Run, 'retryOf' | 'waitsFor' | 'createdAt' | 'updatedAt'> {
+export interface RunJson extends Omit<
+  Run,
+  'retryOf' | 'takenBy' | 'trigger' | 'waitsFor' | 'createdAt' | 'updatedAt'
+> {
   readonly waits_for: readonly RunWait[];
   readonly retry_of: string | null;
+  /** Absent on servers of 0.4. */
+  readonly taken_by?: string | null;
+  readonly trigger?:
+    | { readonly id: string; readonly due_at: string; readonly missed: number }
+    | { readonly id: string; readonly object_id: string; readonly commit_seq: number }
+    | null;
   readonly created_seq: number;
   readonly created_at: string;
   readonly updated_at: string;
@@ -47,10 +65,10 @@ export interface JournalPage {
 /** The first and the last of consecutive events. */
 export type OffsetRange = readonly [number, number];
 
-/** A result of `once`, the error of one of its calls, or the outcome of a sleep or a child. */
+/** A result of `once`, the error of one of its calls, the outcome of a sleep or a child, or a take. */
 export interface StoredResult {
   readonly name: string;
-  readonly kind?: 'error' | 'sleep' | 'child';
+  readonly kind?: 'error' | 'sleep' | 'child' | 'messages';
   readonly call?: string | undefined;
   /** Grows with each outcome that the server stores. */
   readonly order?: number;
@@ -127,6 +145,14 @@ export type StoredNote =
       readonly count: number;
       readonly round: number;
     }
+  /** The next round of the calls of `receive` with this name and topic, in a step and a task. */
+  | {
+      readonly type: 'receive';
+      readonly scope: string;
+      readonly name: string;
+      readonly topic?: string | undefined;
+      readonly round: number;
+    }
   /** The output after this offset may come from parallel branches. */
   | { readonly type: 'output'; readonly offset: number }
   /** The function that has stored the error at this place was called again, which has voided this output. */
@@ -169,6 +195,8 @@ export interface ClaimedRun extends JournalPage {
   readonly trace: string | null;
   /** Absent if the server can't let handlers stay, because some node has not been upgraded. */
   readonly listener?: string;
+  /** Absent until all nodes support messages. */
+  readonly can_receive?: boolean;
   /** The run may have killed its last workers. */
   readonly suspect?: true;
   readonly lease: Lease;
@@ -208,7 +236,11 @@ export interface News {
 }
 
 /** The result of one report: the status 200, or an error. */
-export type Reported = Problem & { readonly stopping?: boolean; readonly held_back?: boolean };
+export type Reported = Problem & {
+  readonly stopping?: boolean;
+  readonly held_back?: boolean;
+  readonly messages?: RunMessage[];
+};
 
 type Sending = Partial<
   Pick<OutgoingRequest, 'headers' | 'waitMs' | 'onTimeout' | 'onRetry' | 'prefersLeader'>
@@ -222,6 +254,13 @@ const WAIT_BESIDE_SUSPECT_SECONDS = 1;
 /** A request for news names the namespaces at its start, so a later one is checked for a move after this time. */
 const NEWS_WAIT_SECONDS = 5;
 const MAX_RECONNECT_MS = 10_000;
+
+export function triggerOf({ trigger }: RunJson): RunTrigger | null {
+  if (!trigger) return null;
+  return 'object_id' in trigger
+    ? { id: trigger.id, objectId: trigger.object_id, commitSeq: trigger.commit_seq }
+    : { id: trigger.id, dueAt: trigger.due_at, missed: trigger.missed };
+}
 
 /** Servers of 0.3 omit the namespace, which is then that of the request. */
 export function runOf<Input, Output>(json: RunJson, requested: string): Run<Input, Output> {
@@ -242,9 +281,12 @@ export function runOf<Input, Output>(json: RunJson, requested: string): Run<Inpu
     namespace = requested,
     continues = null,
     successor = null,
+    topic = null,
   } = json;
   const renamed = {
     retryOf: json.retry_of,
+    takenBy: json.taken_by ?? null,
+    trigger: triggerOf(json),
     waitsFor: json.waits_for,
     createdAt: json.created_at,
     updatedAt: json.updated_at,
@@ -266,6 +308,7 @@ export function runOf<Input, Output>(json: RunJson, requested: string): Run<Inpu
     namespace,
     continues,
     successor,
+    topic,
     ...renamed,
   } as Run<Input, Output>;
 }
@@ -413,6 +456,7 @@ export class RunRoutes {
         ...(!this.isPool && once().headers),
         'run-listener': listener,
         'run-suspects': takesSuspect ? '1' : '0',
+        'run-wakes': '1',
         ...PREFER_PACKED,
       },
       waitMs: CLAIM_WAIT_MS,

@@ -29,6 +29,8 @@ export class ReplayMachine {
   /** The commits under way, and all since the last outcome. They take no time in a replay, so no outcome overtakes them. */
   private readonly commits = new Set<number>();
   private commitCount = 0;
+  /** The take under way. It belongs to the last outcome, so no other one overtakes it. */
+  private takeId: number | undefined;
   /** The end of a stuck replay, unless its probe brings the missing calls. */
   private probed: Closing | undefined;
   private now: Moment = { ms: 0, tick: 0 };
@@ -86,6 +88,8 @@ export class ReplayMachine {
         return this.onCall(event);
       case 'hold':
         return this.onHold(event);
+      case 'take':
+        return this.onTake(event);
       case 'finish':
         return this.onFinish(event);
       case 'outcome':
@@ -155,12 +159,21 @@ export class ReplayMachine {
     else this.unstartedHolds.add(id);
   }
 
+  /** After the end of the handler, the messages stay queued and become runs. */
+  private onTake({ id, parent }: ReplayEvent & { readonly type: 'take' }): void {
+    if (this.result && !this.admits(parent)) return;
+    this.takeId = id;
+    this.calls.work.start(id);
+    this.actions.push({ type: 'start', id });
+  }
+
   private onFinish({ id, outcome, causes = [] }: ReplayEvent & { readonly type: 'finish' }): void {
     const { calls } = this;
     this.commits.delete(id);
     if (this.reactsTo) calls.markUnhandled(causes, this.now.tick);
     // The code after a block continues without a `deliver`.
-    if (!calls.open.has(id)) this.unsettle('other');
+    if (!calls.open.has(id)) this.unsettle(id === this.takeId ? 'outcome' : 'other');
+    if (id === this.takeId) this.takeId = undefined;
     if (outcome?.error) this.timeouts.addFailure(id);
     calls.finish(id, outcome, causes);
   }
@@ -246,7 +259,7 @@ export class ReplayMachine {
     const hasUnstartedWork = this.startWork();
     if (this.reactsTo) return;
     const ready = calls.nextReady();
-    if (ready && this.status === 'running' && this.commits.size === 0) {
+    if (ready && this.status === 'running' && this.commits.size === 0 && this.takeId === undefined) {
       this.commitCount = 0;
       this.unsettle('outcome');
       return calls.deliver(ready, this.now);

@@ -16,7 +16,7 @@ export interface Note {
   readonly required?: { readonly after?: string; readonly ms: number };
 }
 
-/** The handler calls `once`, `ask`, `sleep` or `call`. */
+/** The handler calls `once`, `ask`, `sleep` or `call`. A round of `receive` is a sleep. */
 export interface CallEvent {
   readonly type: 'call';
   readonly id: number;
@@ -90,7 +90,9 @@ export type ReplayEvent =
       readonly isStarted?: boolean;
       readonly isCommit?: boolean;
     }
-  /** The work of a `start` is over: a block has ended, a wait is durable, or a function has an `outcome`. */
+  /** A `receive` that has got its outcome needs the messages. No other outcome is delivered from its `start` to its `finish`. */
+  | { readonly type: 'take'; readonly id: number; readonly parent?: number | undefined }
+  /** The work of a `start` is over: a block or a take has ended, a wait is durable, or a function has an `outcome`. */
   | {
       readonly type: 'finish';
       readonly id: number;

@@ -79,7 +79,7 @@ export class Effects {
     for (const { place } of journal.notesOf('discard')) this.discarded.add(place);
     for (const [place, result] of journal.results) {
       const { kind, order = 0, replay } = result;
-      if (!('value' in result) || kind === 'sleep' || kind === 'child') continue;
+      if (!('value' in result) || (kind !== undefined && kind !== 'error')) continue;
       const error = kind && (replay?.tentative ? 'tentative' : 'final');
       driver.send({ type: 'outcome', place, order, error });
     }

@@ -65,6 +65,9 @@ export class Races {
         throw error;
       } finally {
         losers.delete(branch);
+        // A timer or a block of the handler can end during a take, whose messages must not go to a loser.
+        const take = this.driver.takeWithin(losers);
+        if (take) await take;
       }
     });
     try {

@@ -10,7 +10,7 @@ import { REPEATED_NAME_BYTES } from '../../run.js';
  */
 const PASSED_ROUNDS = 1_000;
 
-const nameOf = (name: string, round: number): string =>
+export const nameOfRound = (name: string, round: number): string =>
   round === 1 ? name : `${beginningOf(name, REPEATED_NAME_BYTES)} (round ${round})`;
 
 export class SleepRounds {
@@ -20,12 +20,16 @@ export class SleepRounds {
   private readonly counts = new Map<string, number>();
   private readonly latestRounds = new Map<string, number>();
   private readonly returned = new Set<string>();
+  /** The names that sleeps of this attempt have got, and those of the rounds of `receive`. */
+  private readonly begun = new Set<string>();
+  private readonly reserved = new Set<string>();
 
   constructor(private readonly journal: Journal) {
     for (const note of journal.notes) {
+      if (note.type === 'receive') this.reserve(nameOfRound(note.name, note.round));
       if (note.type !== 'sleep') continue;
       this.recorded.set(`${note.lane}\n${note.name}\n${note.count}`, note.round);
-      this.recordedNames.add(nameOf(note.name, note.round));
+      this.recordedNames.add(nameOfRound(note.name, note.round));
     }
   }
 
@@ -38,18 +42,30 @@ export class SleepRounds {
       round = this.latestRounds.get(name) ?? 1;
       const wasPassed =
         lane === ROOT_LANE && this.recorded.size === 0 && this.journal.isBehind && count <= PASSED_ROUNDS;
-      while (!wasPassed && this.isOver(lane, nameOf(name, round))) round += 1;
+      const isUsed = (roundName: string): boolean =>
+        this.reserved.has(roundName) || (!wasPassed && this.isOver(lane, roundName));
+      while (isUsed(nameOfRound(name, round))) round += 1;
       // A replay can skip other lanes, so it can't count their rounds. The first note shows that this run has rounds.
       const isFirst = this.recorded.size === 0 && this.latestRounds.size === 0;
       if (lane !== ROOT_LANE || wasPassed || isFirst)
         this.journal.addNote({ type: 'sleep', lane, name, count, round });
     }
     this.latestRounds.set(name, round);
-    return nameOf(name, round);
+    this.begun.add(nameOfRound(name, round));
+    return nameOfRound(name, round);
   }
 
   end(roundName: string): void {
     this.returned.add(roundName);
+  }
+
+  /** Keeps sleeps from using a name. */
+  reserve(roundName: string): void {
+    this.reserved.add(roundName);
+  }
+
+  has(roundName: string): boolean {
+    return this.begun.has(roundName) || this.recordedNames.has(roundName) || this.reserved.has(roundName);
   }
 
   private isOver(lane: string, roundName: string): boolean {

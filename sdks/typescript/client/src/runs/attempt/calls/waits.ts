@@ -1,8 +1,8 @@
-// The waits of a handler: for an answer, a time or a child.
+// The waits of a handler: for an answer, a time, a child or messages.
 import { ChildRunError, QuestionTimeoutError } from '../../../errors.js';
 import { jsonBytes } from '../../../streams/content.js';
 import type { AskOptions, ChildOptions } from '../../context.js';
-import { placeOf, placeOfResult } from '../journal.js';
+import { placeOf, placeOfResult, placesOfWaits } from '../journal.js';
 import type { WaitStart } from '../../protocol/outbox.js';
 import type { AttemptParts } from '../parts.js';
 import { canonicalJson } from '../output/output-set.js';
@@ -46,7 +46,7 @@ export class Waits {
   /** The ranks of the outcomes, and the highest one of the earlier attempts. */
   private readonly orders = new Map<string, number>();
   private lastStoredOrder = 0;
-  private rounds: SleepRounds | undefined;
+  private sleepRounds: SleepRounds | undefined;
 
   constructor(
     private readonly parts: AttemptParts,
@@ -55,7 +55,11 @@ export class Waits {
     const { run } = parts.claimed;
     this.questions = new Questions(parts);
     this.answers = new Map(run.answers.map(({ id, value }) => [id, value]));
-    this.started = new Set(run.waits_for.map(({ type, name }) => placeOf(type as WaitKind, name ?? '')));
+    this.started = placesOfWaits(run);
+  }
+
+  get rounds(): SleepRounds {
+    return (this.sleepRounds ??= new SleepRounds(this.parts.journal));
   }
 
   /** Passes the outcomes of earlier attempts to the replay machine. */
@@ -125,13 +129,21 @@ export class Waits {
   }
 
   async sleep(id: number, callName: string, given: number): Promise<void> {
-    const { driver, journal } = this.parts;
+    const { driver } = this.parts;
     checkedName('name of a sleep', callName);
     const seconds = checkedDelay('seconds', given ?? NaN) as number;
-    this.rounds ??= new SleepRounds(journal);
     const name = this.rounds.begin(driver.position.lane, callName);
     await this.waitFor(id, { kind: 'sleep', name, callName, start: { type: 'sleep', name, seconds } });
     this.rounds.end(name);
+  }
+
+  /** For the server and for a replay, this wait is a sleep. */
+  untilMessages(
+    id: number,
+    callName: string,
+    start: WaitStart & { readonly type: 'receive' },
+  ): Promise<void> {
+    return this.waitFor(id, { kind: 'sleep', name: start.name, callName, start });
   }
 
   async call(id: number, name: string, input: unknown, options: ChildOptions = {}): Promise<unknown> {

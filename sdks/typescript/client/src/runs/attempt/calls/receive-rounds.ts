@@ -1,0 +1,73 @@
+// Each wait and take of `receive` is a round, whose name is unique among the sleeps of its run.
+//
+// The calls with the same name and topic use one list of rounds in its order. A round that has lost a race stays the next one.
+// So every attempt gets each stored take once and in order, even if its races have other winners.
+import { type Journal, placeOf } from '../journal.js';
+import { nameOfRound, type SleepRounds } from './sleep-rounds.js';
+
+/** The calls of `receive` that share a list of rounds. */
+export interface Series {
+  /** The step and the task of the caller. Unlike a lane, it is the same in each try of that step. */
+  readonly scope: string;
+  readonly name: string;
+  readonly topic?: string | undefined;
+}
+
+/** The position of a lane in a list of rounds. */
+interface Cursor {
+  count: number;
+  readonly closed: string[];
+}
+
+export interface Round {
+  readonly name: string;
+  /** Leaves the round to the next call, because the handler has not got its outcome. */
+  readonly close: () => void;
+}
+
+const keyOf = ({ scope, name, topic = '' }: Series): string => `${scope}\n${name}\n${topic}`;
+
+export class ReceiveRounds {
+  private readonly lists = new Map<string, string[]>();
+  private readonly cursors = new Map<string, Cursor>();
+  private readonly highestRounds = new Map<string, number>();
+
+  constructor(
+    private readonly journal: Journal,
+    private readonly sleeps: SleepRounds,
+  ) {
+    for (const note of journal.notesOf('receive')) this.add(note, note.round);
+  }
+
+  begin(lane: string, series: Series): Round {
+    const key = keyOf(series);
+    const cursor = this.cursors.get(`${lane}\n${key}`) ?? { count: 0, closed: [] };
+    this.cursors.set(`${lane}\n${key}`, cursor);
+    const name = cursor.closed.shift() ?? this.roundAt(series, cursor.count++);
+    return { name, close: () => void cursor.closed.push(name) };
+  }
+
+  private roundAt(series: Series, index: number): string {
+    const known = this.lists.get(keyOf(series))?.[index];
+    if (known !== undefined) return known;
+    let round = (this.highestRounds.get(series.name) ?? 0) + 1;
+    while (this.isUsed(nameOfRound(series.name, round))) round += 1;
+    this.journal.addNote({ type: 'receive', ...series, round });
+    return this.add(series, round);
+  }
+
+  /** A retry from a step deletes the notes, so only the stored steps show the rounds inside them. */
+  private isUsed(roundName: string): boolean {
+    return this.sleeps.has(roundName) || this.journal.skipped.has(placeOf('sleep', roundName));
+  }
+
+  private add(series: Series, round: number): string {
+    const roundName = nameOfRound(series.name, round);
+    const list = this.lists.get(keyOf(series)) ?? [];
+    this.lists.set(keyOf(series), list);
+    list.push(roundName);
+    this.highestRounds.set(series.name, round);
+    this.sleeps.reserve(roundName);
+    return roundName;
+  }
+}
