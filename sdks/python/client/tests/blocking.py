@@ -21,6 +21,7 @@ _WRAPPED = (
     agentstate.AsyncRuns,
     agentstate.AsyncStream,
     agentstate.AsyncStreamReader,
+    agentstate.AsyncTriggers,
     agentstate.AsyncWatch,
     AsyncGeneratorType,
 )

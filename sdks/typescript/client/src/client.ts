@@ -1,3 +1,4 @@
+import type { BatchSend } from './batch-sends.js';
 import { CallOrder } from './call-order.js';
 import { ConfigurationError } from './errors.js';
 import { stringifyJson } from './json.js';
@@ -297,8 +298,12 @@ export class Client {
     return this.namespace(ns).rewind(options);
   }
 
-  /** Applies up to 128 operations atomically, at one commit position. */
-  batch(ns: string, operations: readonly BatchOperation[], options?: BatchOptions): Promise<BatchResult> {
+  /** Applies up to 128 operations atomically, at one commit position. Up to 64 of them can send a run. */
+  batch(
+    ns: string,
+    operations: readonly (BatchOperation | BatchSend)[],
+    options?: BatchOptions,
+  ): Promise<BatchResult> {
     return this.namespace(ns).batch(operations, options);
   }
 

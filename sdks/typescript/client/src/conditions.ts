@@ -1,5 +1,6 @@
 // JSON omits `undefined`, and the server treats `null` as omitted. A condition without a value would therefore match more
 // objects than the program intends, for example those of all users.
+import type { BatchSend } from './batch-sends.js';
 import { ConfigurationError } from './errors.js';
 import type { BatchOperation, Filter } from './objects.js';
 import type { WriteOptions } from './request-options.js';
@@ -30,7 +31,7 @@ export function checkDeletion(options: WriteOptions | undefined): void {
 }
 
 /** The same for the deletions and checks of a batch. */
-export function checkOperations(operations: readonly BatchOperation[]): void {
+export function checkOperations(operations: readonly (BatchOperation | BatchSend)[]): void {
   operations.forEach((one, at) => {
     if ((one.op === 'delete' || one.op === 'check') && 'if_match' in one && !one.if_none_match)
       checkValue(one.if_match, `ops[${at}].if_match`, false, 0);

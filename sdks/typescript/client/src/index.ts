@@ -1,4 +1,5 @@
 // The public API of the package: the client, its errors and its types.
+export type { BatchSend } from './batch-sends.js';
 export { Client } from './client.js';
 export {
   AgentStateError,
@@ -120,6 +121,13 @@ export type {
   SendOptions,
   WaitOptions,
 } from './runs/runs.js';
+export type {
+  ListTriggersOptions,
+  Trigger,
+  TriggerDefinition,
+  TriggerFilter,
+  Triggers,
+} from './runs/triggers.js';
 export type { ServeOptions } from './runs/worker/turn.js';
 export { getFile, putFile, type PutFileOptions } from './streams/files.js';
 export type { StreamReader, StreamReadOptions } from './streams/reader.js';

@@ -1,3 +1,4 @@
+import { type BatchSend, isOnObject, isSend, withRunIds } from './batch-sends.js';
 import type { CallOrder } from './call-order.js';
 import { checkDeletion, checkFilter, checkOperations, checkReadFilter } from './conditions.js';
 import {
@@ -46,6 +47,7 @@ import type { Embedder, SearchHit, SearchQuery } from './search.js';
 import type { SessionPositions } from './session.js';
 import type { Operation } from './sharing/format.js';
 import type { SharedRequests } from './sharing/shared-requests.js';
+import { traceHeaders } from './sharing/trace.js';
 import {
   atParameters,
   type Difference,
@@ -395,18 +397,24 @@ export class Namespace<Body = unknown> {
     return objectOf<Rewind>(json);
   }
 
-  /** Applies up to 128 operations atomically, at one commit position. */
-  async batch(operations: readonly BatchOperation[], options?: BatchOptions): Promise<BatchResult> {
+  /** Applies up to 128 operations atomically, at one commit position. Up to 64 of them can send a run. */
+  async batch(
+    operations: readonly (BatchOperation | BatchSend)[],
+    options?: BatchOptions,
+  ): Promise<BatchResult> {
     checkOperations(operations);
     for (const { id } of operations) if (id !== undefined) checkCharacters(id);
+    const hasSend = operations.some(isSend);
+    const given = hasSend ? withRunIds(operations, options?.idempotencyKey) : operations;
     return this.inOrder(operations, options, async (turn) => {
-      const ops = this.embedder ? await this.embedder.completeAll(operations) : operations;
+      const ops = this.embedder ? await this.embedder.completeAll(given) : given;
       const unchanged = wellFormedJson({ ops });
       if (turn) await turn();
       const fenced = this.fenced(options);
-      return this.guarded(ops, fenced, (condition, target) => {
+      return this.guarded(ops.filter(isOnObject), fenced, (condition, target) => {
         const all = target && ops.map((one) => (one === target ? { ...one, ...condition } : one));
         const body = all ? wellFormedJson({ ops: all }) : unchanged;
+        if (hasSend) return this.sendingBatch(body, fenced);
         return this.writeShared<BatchResult>({ op: 'batch' }, 'POST', '/batch', body, fenced);
       });
     });
@@ -681,6 +689,12 @@ export class Namespace<Body = unknown> {
     options?: WriteOptions,
   ): Promise<Result> {
     return objectOf<Result>((await this.send(method, path, body, writeHeaders(options), options)).json);
+  }
+
+  /** The server accepts no send in a shared request. */
+  private async sendingBatch(body: string, options: WriteOptions | undefined): Promise<BatchResult> {
+    const headers = { ...writeHeaders(options), ...traceHeaders() };
+    return objectOf<BatchResult>((await this.send('POST', '/batch', body, headers, options)).json);
   }
 
   /** Sends a write that can share a request with others. */

@@ -1,3 +1,4 @@
+import type { BatchSend } from './batch-sends.js';
 import { ConfigurationError } from './errors.js';
 import type { BatchOperation, Filter, StoredObject } from './objects.js';
 
@@ -112,7 +113,9 @@ export class Embedder {
     return { ...write, body: { ...body, [vectorField]: (await this.vectorOf(text ?? '')) ?? null } };
   }
 
-  completeAll(operations: readonly BatchOperation[]): Promise<readonly BatchOperation[]> {
+  completeAll(
+    operations: readonly (BatchOperation | BatchSend)[],
+  ): Promise<readonly (BatchOperation | BatchSend)[]> {
     return Promise.all(
       operations.map(async (one) =>
         one.op === 'patch' ? { ...one, patch: await this.complete(one.patch) } : this.complete(one),

@@ -1,3 +1,4 @@
+import { type BatchSend, isOnObject } from './batch-sends.js';
 import { checkFilter } from './conditions.js';
 import { ConfigurationError, InvalidRequestError, NotFoundError, PreconditionFailedError } from './errors.js';
 import type { Fence } from './lease/fence.js';
@@ -42,7 +43,7 @@ export interface ClaimRecord<Body> {
 }
 
 /** The result of a handler: see {@link WorkHandler}. */
-export type WorkResult = MergePatch | readonly BatchOperation[] | undefined;
+export type WorkResult = MergePatch | readonly (BatchOperation | BatchSend)[] | undefined;
 
 /**
  * Processes one task. The result is written only if the lease is still held: a merge patch changes the task, which must
@@ -91,7 +92,7 @@ export interface Workplace<Body, View extends WorkView> {
 interface WorkView {
   patch(id: string, patch: Pick<MergePatch, 'not_before' | 'attempts'>): Promise<StoredObject>;
   delete(id: string): Promise<unknown>;
-  batch(operations: readonly BatchOperation[]): Promise<unknown>;
+  batch(operations: readonly (BatchOperation | BatchSend)[]): Promise<unknown>;
 }
 
 /** Shorter than the idle timeout of most proxies. */
@@ -263,9 +264,14 @@ class Run<Body, View extends WorkView> {
     if (result === undefined) {
       if (!version.isDeleted) await view.delete(id);
     } else if (Array.isArray(result)) {
-      const operations = result as readonly BatchOperation[];
-      await view.batch(operations.map((one) => (one.id === id ? resettingOperation(one) : one)));
-      if (!version.isDeleted && !operations.some((one) => one.id === id && one.op !== 'check'))
+      const operations = result as readonly (BatchOperation | BatchSend)[];
+      await view.batch(
+        operations.map((one) => (isOnObject(one) && one.id === id ? resettingOperation(one) : one)),
+      );
+      if (
+        !version.isDeleted &&
+        !operations.filter(isOnObject).some((one) => one.id === id && one.op !== 'check')
+      )
         await this.resetAttempts();
     } else await view.patch(id, resettingPatch(result as MergePatch));
   }

@@ -127,6 +127,7 @@ from .options import (
 from .pages import AsyncPages, Pages
 from .runs import AsyncRuns, Runs
 from .runs._run import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, RunTask, RunWait, valid_output
+from .runs._triggers import AsyncTriggers, Trigger, TriggerDefinition, Triggers
 from .runs.context import AsyncRunContext, RunContext, current_run
 from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorField, VectorSettings
 from .streams import AsyncStream, AsyncStreamReader, Stream, StreamReader
@@ -152,6 +153,7 @@ __all__ = [
     "AsyncRuns",
     "AsyncStream",
     "AsyncStreamReader",
+    "AsyncTriggers",
     "AsyncWatch",
     "AsyncWork",
     "AsyncWorkHandler",
@@ -276,6 +278,9 @@ __all__ = [
     "Token",
     "TokenClaims",
     "TokenLimits",
+    "Trigger",
+    "TriggerDefinition",
+    "Triggers",
     "UnavailableError",
     "UnknownRouteError",
     "VectorField",

@@ -19,6 +19,7 @@ from ._answers import Answer, Request
 from ._input.conditions import check_filter, check_read_filter, check_version, missing
 from ._input.numbers import finite_json
 from ._input.unicode import check_characters, well_formed_json
+from ._trace import trace_headers
 from .erasure import Erasure
 from .errors import ConfigurationError, PayloadTooLargeError, ProtocolError
 from .forks import Difference, DiffOptions, Fork, ForkOptions, Merge, Rewind, RewindOptions, Timeline
@@ -188,8 +189,28 @@ def delete_all(ns: str, options: BatchOptions, number: int) -> Call[Deletion]:
 
 def batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOptions) -> Call[BatchResult]:
     """Applies all operations atomically, at one commit position."""
+    if any(map(is_send, operations)):
+        return _sending_batch(ns, operations, options)
     content = batch_content(operations)
     return _write(ns, "POST", "/batch", content, cast(WriteOptions, options), _model(BatchResult), op="batch")
+
+
+def is_send(operation: object) -> bool:
+    """The id of a send names a run, even if an object has the same id."""
+    return isinstance(operation, Mapping) and operation.get("op") == "send"
+
+
+def _sending_batch(ns: str, operations: Sequence[Mapping[str, Any]], options: BatchOptions) -> Call[BatchResult]:
+    """The server accepts no send in a shared request."""
+    # An id makes a send safe to repeat. With an idempotency key of the caller, the server chooses the ids, because a
+    # second call with that key must have the same body.
+    if not options.get("idempotency_key"):
+        operations = [
+            {**one, "id": random_name()} if is_send(one) and one.get("id") is None else one for one in operations
+        ]
+    call = _write(ns, "POST", "/batch", batch_content(operations), cast(WriteOptions, options), _model(BatchResult))
+    call.request.headers.update(trace_headers())
+    return call
 
 
 def batch_content(operations: Sequence[Mapping[str, Any]]) -> dict[str, Any]:

@@ -181,7 +181,10 @@ class AsyncNamespace:
         return await self._transport.run(_calls.count(self.name, filter or {}, options, self._transport.session))
 
     async def batch(self, operations: Sequence[Mapping[str, Any]], **options: Unpack[BatchOptions]) -> BatchResult:
-        """Applies up to 128 operations atomically, at one commit position."""
+        """Applies up to 128 operations atomically, at one commit position.
+
+        Up to 64 of them can send a run, with the fields of the HTTP API: ``{"op": "send", "thread": "a", "input": 1}``.
+        """
         with turn_of((self._transport, self.name), operations := [*operations]) as turn:
             operations = await self._embedder.complete_async(operations)
             fenced = self._fenced(options)

@@ -176,7 +176,10 @@ class Namespace:
         return self._transport.run(_calls.count(self.name, filter or {}, options, self._transport.session))
 
     def batch(self, operations: Sequence[Mapping[str, Any]], **options: Unpack[BatchOptions]) -> BatchResult:
-        """Applies up to 128 operations atomically, at one commit position."""
+        """Applies up to 128 operations atomically, at one commit position.
+
+        Up to 64 of them can send a run, with the fields of the HTTP API: ``{"op": "send", "thread": "a", "input": 1}``.
+        """
         operations = self._embedder.complete(operations)
         fenced = self._fenced(options)
         return write(

@@ -17,6 +17,7 @@ import {
   type RunStatus,
   STATUSES,
 } from './run.js';
+import { Triggers } from './triggers.js';
 import type { ServeOptions } from './worker/turn.js';
 import { Worker } from './worker/worker.js';
 
@@ -92,6 +93,8 @@ export interface EventsOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The server has the same default, so the definition of a trigger omits it. */
+const DEFAULT_RETENTION_SECONDS = 7 * 86_400;
 const PAGE_RUNS = 1_000;
 const REMEMBERED_RUNS = 1_000;
 /** A later wait begins with a request of its own, which reports an outage. */
@@ -124,6 +127,8 @@ const byCreation = (a: RunJson, b: RunJson): number =>
  * `ConfigurationError`.
  */
 export class Runs<Input = unknown, Output = unknown> {
+  /** The triggers of the namespace, which send runs at a time or after a change. */
+  readonly triggers: Triggers<Input>;
   private readonly routes: RunRoutes;
   private readonly retentionSeconds: number;
   /** For a wait that follows a send, the response to the send replaces the first request. */
@@ -133,12 +138,14 @@ export class Runs<Input = unknown, Output = unknown> {
   constructor(
     private readonly ns: Namespace,
     private readonly client: ClientParts,
-    { retentionSeconds = 7 * 86_400 }: RunsOptions = {},
+    { retentionSeconds = DEFAULT_RETENTION_SECONDS }: RunsOptions = {},
   ) {
     if (!Number.isInteger(retentionSeconds) || retentionSeconds < 1 || retentionSeconds > MAX_SECONDS)
       throw new ConfigurationError(`retentionSeconds is ${retentionSeconds}; use 1 second to 100 years`);
     this.routes = new RunRoutes(client, ns);
     this.retentionSeconds = retentionSeconds;
+    const isDefault = retentionSeconds === DEFAULT_RETENTION_SECONDS;
+    this.triggers = new Triggers(client, ns.name, isDefault ? undefined : retentionSeconds);
   }
 
   /** Stores a run, and returns it. Concurrent calls for one thread keep their order. */

@@ -39,3 +39,9 @@ export function activeTraceparent(): string | undefined {
   propagation.inject(context.active(), carrier, SETTER);
   return carrier['traceparent'];
 }
+
+/** The handler of a run continues the trace of its sender. */
+export function traceHeaders(): Record<string, string> {
+  const traceparent = activeTraceparent();
+  return traceparent === undefined ? {} : { traceparent };
+}

@@ -23,7 +23,7 @@ from ..errors import AgentStateError, ConfigurationError, InvalidRequestError, N
 from ..lease import AsyncClaimed, Claimed
 from ..models import LeaseRecord, StoredObject, Version
 from ..options import Fence, Retry, WorkOptions
-from .version import TaskVersion
+from .version import TaskVersion, is_on_task
 
 _MAX_RETRY_DELAY = 300.0
 # No worker claims an abandoned task until this time is removed.
@@ -125,8 +125,8 @@ class TaskRun:
         elif isinstance(result, Mapping):
             await self._patch(_resetting(result))
         elif isinstance(result, Sequence) and all(isinstance(one, Mapping) for one in result):
-            await result_of(self._view.batch([_resetting_op(one) if one.get("id") == id_ else one for one in result]))
-            if self._version.seq and not any(one.get("id") == id_ and one.get("op") != "check" for one in result):
+            await result_of(self._view.batch([_resetting_op(one) if is_on_task(one, id_) else one for one in result]))
+            if self._version.seq and not any(is_on_task(one, id_) and one.get("op") != "check" for one in result):
                 await self._reset_attempts()
         else:
             raise ConfigurationError(

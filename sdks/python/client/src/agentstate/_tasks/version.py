@@ -77,12 +77,17 @@ class _TaskWrite:
             version.seq = 0 if op == "delete" else seq
 
 
+def is_on_task(operation: object, id: str) -> bool:
+    """Whether an operation of a batch names the task."""
+    return isinstance(operation, Mapping) and operation.get("id") == id and not _calls.is_send(operation)
+
+
 def _task_write(operations: Operations, options: Mapping[str, Any]) -> _TaskWrite | None:
     lease = options.get("lease")
     version = _VERSIONS.get(lease) if isinstance(lease, (Lease, AsyncLease)) else None
     if version is None:
         return None
-    target = next((one for one in operations if isinstance(one, Mapping) and one.get("id") == version.id), None)
+    target = next((one for one in operations if is_on_task(one, version.id)), None)
     return None if target is None else _TaskWrite(version, operations, target)
 
 

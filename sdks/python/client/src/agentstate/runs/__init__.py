@@ -19,12 +19,15 @@ from ..errors import MAX_SECONDS, ConfigurationError
 from ..options import ChildOptions, Fence, ServeOptions
 from ._protocol.routes import Routes, needs_namespace
 from ._run import Run, RunEvent, RunStatus, checked_name, child_fields, seconds_from_now
+from ._triggers import AsyncTriggers, Triggers
 from ._worker.worker import Worker
 from .context import AsyncRunContext, RunContext
 
 _IfBusy = Literal["queue", "reject", "interrupt"]
 _AsyncHandler = Callable[[AsyncRunContext], Awaitable[Any]]
 _Handler = Callable[[RunContext], Any]
+# The server has the same default, so the definition of a trigger omits it.
+_DEFAULT_RETENTION_SECONDS = 7 * 86_400
 
 
 class _Runs:
@@ -34,6 +37,7 @@ class _Runs:
         self._any_routes = Routes(transport, ns)
         """Those of a namespace or of a pattern."""
         self._retention = retention_seconds
+        self._trigger_retention = None if retention_seconds == _DEFAULT_RETENTION_SECONDS else retention_seconds
 
     @property
     def _routes(self) -> Routes:
@@ -72,6 +76,11 @@ class AsyncRuns(_Runs):
 
     The runs of a pattern, such as ``t/eu/*``, have only ``serve`` and ``list``.
     """
+
+    @property
+    def triggers(self) -> AsyncTriggers:
+        """The triggers of the namespace, which send runs at a time or after a change."""
+        return AsyncTriggers(self._any_routes.transport, self._any_routes.ns.name, self._trigger_retention)
 
     async def send(
         self,
@@ -176,6 +185,11 @@ class Runs(_Runs):
 
     The runs of a pattern, such as ``t/eu/*``, have only ``serve`` and ``list``.
     """
+
+    @property
+    def triggers(self) -> Triggers:
+        """The triggers of the namespace, which send runs at a time or after a change."""
+        return Triggers(self._any_routes.transport, self._any_routes.ns.name, self._trigger_retention)
 
     def send(
         self,

@@ -6,7 +6,7 @@ import type { Fence } from '../../lease/fence.js';
 import type { Lease, LeaseRecord } from '../../lease/lease.js';
 import { type ClientParts, Namespace, objectOf, pageOf, positionOf } from '../../namespace.js';
 import type { Page } from '../../pages.js';
-import { activeTraceparent } from '../../sharing/trace.js';
+import { traceHeaders } from '../../sharing/trace.js';
 import { isTransient, type JsonAnswer } from '../../transport/sender.js';
 import type { OutgoingRequest } from '../../transport/transport.js';
 import { backoffMs, wait } from '../../transport/waiting.js';
@@ -313,6 +313,9 @@ export function runOf<Input, Output>(json: RunJson, requested: string): Run<Inpu
   } as Run<Input, Output>;
 }
 
+/** Paths below `/v1/stream/` belong to streams. */
+export const namespacePath = (ns: string): string =>
+  `/v1/${ns === 'stream' ? '%73tream' : encodeURIComponent(ns)}`;
 const pathOf = (id: string): string => `/${encodeURIComponent(checkedName('id of a run', id))}`;
 const once = (): Sending => ({ headers: { 'idempotency-key': randomId() } });
 
@@ -324,8 +327,7 @@ export class RunRoutes {
     readonly ns: Namespace,
     private readonly limits?: PoolLimits,
   ) {
-    // Paths below `/v1/stream/` belong to streams.
-    this.root = `/v1/${ns.name === 'stream' ? '%73tream' : encodeURIComponent(ns.name)}/runs`;
+    this.root = `${namespacePath(ns.name)}/runs`;
   }
 
   get isPool(): boolean {
@@ -344,8 +346,7 @@ export class RunRoutes {
   }
 
   send(body: object, fence: Record<string, string>): Promise<RunJson> {
-    const traceparent = activeTraceparent();
-    const headers = { ...fence, ...(traceparent !== undefined && { traceparent }) };
+    const headers = { ...fence, ...traceHeaders() };
     // Its id makes a send safe to repeat at an endpoint, as the sequence numbers do for reports.
     return this.object('POST', '', body, { headers, prefersLeader: true });
   }
@@ -547,9 +548,10 @@ const MISSING_FEATURES = {
   runs: 'this server has no routes for runs; upgrade the server before the SDK, or use the SDK of version 0.2',
   pools: 'this server has no pools; upgrade it, or name a namespace instead of a pattern',
   retry: "this server can't continue failed runs; upgrade it, or send a run with retryOf",
+  triggers: 'this server has no triggers; upgrade it',
 };
 
-function explainOldServer(error: unknown, feature: keyof typeof MISSING_FEATURES): never {
+export function explainOldServer(error: unknown, feature: keyof typeof MISSING_FEATURES): never {
   if (!(error instanceof UnknownRouteError) || error.code !== 'unknown_route') throw error;
   throw new UnknownRouteError({ ...error.problem, detail: MISSING_FEATURES[feature] });
 }

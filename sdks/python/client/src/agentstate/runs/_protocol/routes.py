@@ -16,6 +16,7 @@ from ..._concurrency.alarms import Alarms
 from ..._concurrency.runtimes import result_of
 from ..._concurrency.waits import Wait
 from ..._retries.attempts import backoff, is_transient
+from ..._trace import trace_headers
 from ..._transport import AsyncTransport, Transport
 from ...errors import ConfigurationError, ConnectionError, ProtocolError, UnknownRouteError, WaitTimeoutError
 from ...lease import AsyncLease, Lease, claimed_lease, lease_time
@@ -23,7 +24,6 @@ from ...models import LeaseRecord
 from ...options import Fence, Retry
 from ...watch._event_stream import EventStreamParser
 from .._run import STATUSES, Run, RunEvent, checked_name, checked_time
-from .trace import trace_headers
 
 # Shorter than the idle timeout of most proxies.
 _WAIT_SECONDS = 50
@@ -95,8 +95,7 @@ class Routes:
         self.is_pattern: bool = ns.name.endswith("*")
         self.is_async = isinstance(transport, AsyncTransport)
         self.reconnects = Retry(base_delay=transport.settings.retry.base_delay, max_delay=_MAX_RECONNECT_DELAY)
-        # Paths below `/v1/stream/` belong to streams.
-        self._root = f"{'/v1/%73tream' if ns.name == 'stream' else ns_path(ns.name)}/runs"
+        self._root = f"{namespace_path(ns.name)}/runs"
         # The time and the agent of each run. For a wait that follows a send, they replace the first request.
         self._last_sent: dict[str, tuple[float, str | None]] = {}
 
@@ -314,6 +313,11 @@ class Routes:
             return self.transport.open(request, _SILENCE_SECONDS)
         except UnknownRouteError as error:
             raise _explained(error) from None
+
+
+def namespace_path(ns: str) -> str:
+    """Paths below ``/v1/stream/`` belong to streams."""
+    return "/v1/%73tream" if ns == "stream" else ns_path(ns)
 
 
 def needs_namespace(pattern: str, call: str) -> ConfigurationError:

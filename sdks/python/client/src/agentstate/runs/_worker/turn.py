@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any
 
 from ..._concurrency.runtimes import result_of
+from ..._trace import continue_trace
 from ...errors import ApiError, ConfigurationError
 from ...options import ServeOptions
 from .._attempt.attempt import LOG, Attempt, WorkerParts
@@ -21,7 +22,6 @@ from .._fallbacks.default_executor import WAIT_LISTENERS
 from .._jobs import Flag, Job
 from .._protocol.outbox import is_refused_content
 from .._protocol.routes import ClaimedRun
-from .._protocol.trace import continue_trace
 from .._replay.messages import Leave
 from .._tenancy import FINISHED, in_progress
 from ..context import CURRENT, AsyncRunContext, RunContext
