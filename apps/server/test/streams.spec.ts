@@ -52,6 +52,10 @@ it.each([
   ['POST', { 'producer-id': 'p'.repeat(300), 'producer-epoch': '0', 'producer-seq': '0' }, 'producer-id'],
   ['POST', { 'producer-id': 'p', 'producer-epoch': '0', 'producer-seq': '1e3' }, 'producer-seq'],
   ['POST', { 'if-match': '"1"' }, 'if-match'],
+  ['POST', { 'stream-if-object': 'a', 'stream-if-object-seq': '0' }, 'stream-if-object'],
+  ['DELETE', { 'stream-if-object': 'a' }, 'stream-if-object-seq'],
+  ['DELETE', { 'stream-if-object-seq': '0' }, 'stream-if-object'],
+  ['DELETE', { 'stream-if-object': '%ff', 'stream-if-object-seq': '0' }, 'stream-if-object'],
 ])('rejects a %s with %j', async (method, headers, field) => {
   const response = await send(method, 'streams/s', { headers: { ...TEXT, ...headers }, body: 'x' });
   expect([response.status, response.json()]).toEqual([
@@ -59,6 +63,15 @@ it.each([
     expect.objectContaining({ errors: [expect.objectContaining({ field })] }),
   ]);
   expect(test.commands).toEqual([]);
+});
+
+it('deletes a stream only if the object of its condition has that version', async () => {
+  await send('PUT', 'streams/s', { headers: TEXT });
+  const remove = async (seq: string): Promise<number> => {
+    const headers = { 'stream-if-object': 'thread%2F%C3%A9', 'stream-if-object-seq': seq };
+    return (await send('DELETE', 'streams/s', { headers })).status;
+  };
+  expect([await remove('7'), await remove('0'), await remove('0')]).toEqual([412, 204, 404]);
 });
 
 it('accepts JSON as editors save it, and names the position of a syntax error', async () => {

@@ -4,7 +4,7 @@ import type { ByteWriter } from './byte-writer';
 import { CodecError } from './codec-error';
 
 /** The operations of FORMAT.md, "Operations on streams". */
-const Kind = { create: 1, append: 2, delete: 3, touch: 4 } as const;
+const Kind = { create: 1, append: 2, delete: 3, touch: 4, conditionalDelete: 5 } as const;
 /** Added to the kind if an idempotency key follows the id. */
 const WITH_KEY = 0x80;
 /** Flags of a create. */
@@ -36,7 +36,8 @@ export function writeStreams(writer: ByteWriter, { ns, operations }: StreamsComm
   writer.varint(operations.length);
   for (const operation of operations) {
     const { idempotency } = operation;
-    writer.u8(Kind[operation.op] | (idempotency ? WITH_KEY : 0));
+    const ifObject = operation.op === 'delete' ? operation.ifObject : undefined;
+    writer.u8((ifObject ? Kind.conditionalDelete : Kind[operation.op]) | (idempotency ? WITH_KEY : 0));
     writer.string(operation.id);
     if (idempotency) {
       writer.string(idempotency.key);
@@ -44,6 +45,10 @@ export function writeStreams(writer: ByteWriter, { ns, operations }: StreamsComm
     }
     if (operation.op === 'create') writeCreate(writer, operation);
     else if (operation.op === 'append') writeAppend(writer, operation);
+    else if (ifObject) {
+      writer.string(ifObject.id);
+      writer.varint(ifObject.commitSeq);
+    }
   }
 }
 
@@ -64,6 +69,8 @@ function readOperation(reader: ByteReader, kind: number, id: string): StreamOper
   if (kind === Kind.create) return readCreate(reader, id);
   if (kind === Kind.append) return readAppend(reader, id);
   if (kind === Kind.delete) return { op: 'delete', id };
+  if (kind === Kind.conditionalDelete)
+    return { op: 'delete', id, ifObject: { id: reader.string(), commitSeq: reader.varint() } };
   if (kind === Kind.touch) return { op: 'touch', id };
   throw new CodecError(`unknown operation ${kind} on a stream`);
 }

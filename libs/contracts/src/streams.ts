@@ -25,6 +25,9 @@ export const RETRIES_LEVEL = 6;
 /** The command level from which on an append can have a fence, and give its stream a time to live. */
 export const FENCED_APPENDS_LEVEL = 8;
 
+/** The command level from which on the deletion of a stream can depend on an object. */
+export const CONDITIONAL_DELETES_LEVEL = 11;
+
 /** Creates a stream, or confirms that it exists with this configuration. */
 export interface CreateStream {
   readonly op: 'create';
@@ -85,6 +88,15 @@ export interface ProducerPosition {
 export interface DeleteStream {
   readonly op: 'delete';
   readonly id: string;
+  /** Needs {@link CONDITIONAL_DELETES_LEVEL}. */
+  readonly ifObject?: ObjectCondition | undefined;
+}
+
+/** The version that an object of the same namespace must have. */
+export interface ObjectCondition {
+  readonly id: string;
+  /** 0 if the object must not exist. */
+  readonly commitSeq: number;
 }
 
 /** Records that a stream was read, so that it doesn't expire. */

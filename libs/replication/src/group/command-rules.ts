@@ -6,6 +6,7 @@ import {
   type ClientCommand,
   type Command,
   type CompactCommand,
+  CONDITIONAL_DELETES_LEVEL,
   COPIES_LEVEL,
   EARLY_ROUND,
   type ErasureCommand,
@@ -19,6 +20,7 @@ import {
   RUNS_LEVEL,
   type RunsCommand,
   type StreamOperation,
+  type StreamsCommand,
   type WriteCommand,
 } from '#contracts';
 import { Rules } from '#state-machine';
@@ -115,7 +117,7 @@ const COMMAND_RULES: CommandRules = {
     sender: 'client',
   },
   streams: {
-    level: ({ operations }) => (operations.some(hasFenceOrTtl) ? FENCED_APPENDS_LEVEL : STREAMS_LEVEL),
+    level: levelOfStreams,
     grows: ({ operations }) => operations.some(({ op }) => op === 'create' || op === 'append'),
     needs: 'ownership',
     sender: 'client',
@@ -266,6 +268,11 @@ function copiesVersions({ operations }: Pick<WriteCommand, 'operations'>): boole
 
 function hasFenceOrTtl(operation: StreamOperation): boolean {
   return operation.op === 'append' && (operation.fence ?? operation.ttlSeconds) !== undefined;
+}
+
+function levelOfStreams({ operations }: StreamsCommand): number {
+  if (operations.some((one) => one.op === 'delete' && one.ifObject)) return CONDITIONAL_DELETES_LEVEL;
+  return operations.some(hasFenceOrTtl) ? FENCED_APPENDS_LEVEL : STREAMS_LEVEL;
 }
 
 function levelOfCalls({ calls }: CallsCommand): number {

@@ -1,7 +1,9 @@
+import { encodeUtf8 } from '#codec';
 import type {
   Applied,
   ChangeBatch,
   CommitSeq,
+  ObjectCondition,
   RemoveCommand,
   StreamAppend,
   StreamOperation,
@@ -12,7 +14,9 @@ import { checkFence } from '../objects/apply-write';
 import type { BatchState, OpenNamespace } from '../batch/batch-state';
 import { decodeCommit, encodeCommit, encodeStreamsChange } from '../rows/change-row';
 import { applyOnce } from '../batch/idempotency';
-import { changeKey, commitKey, positionBytes } from '../store/keys';
+import { HeadRow } from '../rows/head-row';
+import { rewindOf } from '../rows/rewind-rows';
+import { changeKey, commitKey, headKey, positionBytes } from '../store/keys';
 import { unchanged } from '../rows/rejection';
 import { appendToStream } from './append-to-stream';
 import { confirmStream, createStream } from './create-stream';
@@ -99,6 +103,9 @@ export function removeStreams(state: BatchState, command: RemoveCommand, tsMs: n
 function applyOperationOnce(place: StreamsPlace, operation: StreamOperation, index: number): StreamResult {
   const { state, ns, seq, tsMs } = place;
   const { idempotency } = operation;
+  // A rewind decides first which streams it needs, and restores their objects later. No record may store this refusal.
+  if (operation.op === 'delete' && operation.ifObject && isBeingRewound(place))
+    return refused('not_ready', 'the namespace is being rewound; try again shortly', { retry_after: 1 });
   if (!idempotency) return applyOperation(place, operation, index);
   const { outcome } = applyOnce(state, { ns, idempotency }, tsMs, () =>
     unchanged({ kind: 'done', commitSeq: seq, results: [applyOperation(place, operation, index)] }),
@@ -130,10 +137,24 @@ export function applyOperation(place: StreamsPlace, operation: StreamOperation, 
     case 'append':
       return appendToStream(place, ns, operation, stream);
     case 'delete':
+      if (operation.ifObject && !isMet(place, ns, operation.ifObject))
+        return refused('precondition_failed', 'the object of the condition has another version');
       removeStream(state, ns, { id, stream }, tsMs);
       return resultOf('deleted', stream);
     case 'touch':
       storeStream(state, ns, { id, stream: extended(stream, tsMs), previous: stream });
       return resultOf('repeated', stream);
   }
+}
+
+function isBeingRewound({ state, ns }: StreamsPlace): boolean {
+  const number = state.namespace(ns)?.number;
+  return number !== undefined && rewindOf(state.rows, number) !== undefined;
+}
+
+function isMet({ state, tsMs }: StreamsPlace, ns: number, { id, commitSeq }: ObjectCondition): boolean {
+  const bytes = encodeUtf8(id);
+  const row = state.rows.get(headKey(ns, bytes, 0, bytes.length));
+  const head = row && new HeadRow(row);
+  return (head?.isLive(tsMs) ? head.commitSeq : 0) === commitSeq;
 }

@@ -114,6 +114,35 @@ it('commits the operations of a command together, and names the changed streams'
   expect(apply(create('a', 'x', { contentType: 'text/html' })).changes).toEqual([]);
 });
 
+describe('a deletion that depends on an object', () => {
+  const removeIf = (commitSeq: number): StreamOperation => ({
+    op: 'delete',
+    id: 's',
+    ifObject: { id: 'user', commitSeq },
+  });
+
+  it('needs that version of it', () => {
+    run(create('s'));
+    const operations = [{ op: 'put', id: 'user', type: '', tags: {}, parents: [], bodyJson: '1' }] as const;
+    const { outcome } = applyNext(store, { kind: 'write', ns: NS, operations }, nowMs);
+    if (outcome.kind !== 'done') throw new Error(outcome.detail);
+    for (const other of [0, outcome.commitSeq + 1])
+      expect(run(removeIf(other))).toMatchObject({ code: 'precondition_failed' });
+    expect(run(removeIf(outcome.commitSeq))).toMatchObject({ effect: 'deleted' });
+  });
+
+  it('is refused during a rewind, without a record that would refuse its retry', () => {
+    run(create('s'));
+    const idempotency = { key: 'k', fingerprint: 'f' };
+    applyNext(store, { kind: 'rewind', ns: NS, atSeq: 1, idempotency }, nowMs);
+    const deletion = { ...removeIf(0), idempotency: { key: 'deletion', fingerprint: 'f' } };
+    for (const result of [run(deletion), run(deletion)]) {
+      expect(result).toMatchObject({ code: 'not_ready' });
+      expect(result).not.toHaveProperty('replayed');
+    }
+  });
+});
+
 it('applies each append of a producer once, and fences its earlier epochs', () => {
   run(create('s'));
   const sent = (epoch: number, seq: number, data = 'x'): StreamResult =>

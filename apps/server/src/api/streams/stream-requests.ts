@@ -3,6 +3,7 @@ import {
   type AppendToStream,
   type CreateStream,
   decodeText,
+  type DeleteStream,
   isJsonStream,
   LIMITS,
   type ProducerPosition,
@@ -29,13 +30,15 @@ const DEFAULT_TYPE = 'application/octet-stream';
 const VISIBLE = /^[ -~]+$/;
 const WHOLE = /^(?:0|[1-9]\d{0,15})$/;
 
-export function refuseStreamConditions(headers: IncomingHttpHeaders, isAppend: boolean): void {
+export function refuseStreamConditions(headers: IncomingHttpHeaders, method: string): void {
   refuseConditions(
     headers,
     ['if-match', 'if-none-match'],
     'does not apply to streams; use the headers of a producer',
   );
-  if (!isAppend) refuseConditions(headers, ALL_CONDITIONS, 'applies only to appends');
+  if (method !== 'POST') refuseConditions(headers, ALL_CONDITIONS, 'applies only to appends');
+  if (method !== 'DELETE' && headers['stream-if-object'] !== undefined)
+    throw invalidField('stream-if-object', 'applies only to deletions');
 }
 
 /** Converts a `PUT`. `typeOf` returns the content type of a fork's source. */
@@ -88,6 +91,25 @@ export function readAppend(id: string, headers: IncomingHttpHeaders, body: Buffe
   const ttlSeconds = ttl === undefined ? undefined : wholeNumber('stream-ttl', ttl, LIMITS.ttlSeconds);
   const seq = text(headers, 'stream-seq');
   return { op: 'append', id, contentType, data, isLast, seq, producer, fence: fenceOf(headers), ttlSeconds };
+}
+
+/** Converts a `DELETE`. */
+export function readDelete(id: string, headers: IncomingHttpHeaders): DeleteStream {
+  const { 'stream-if-object': object, 'stream-if-object-seq': seq } = headers;
+  if (object === undefined && seq === undefined) return { op: 'delete', id };
+  if (object === undefined) throw invalidField('stream-if-object', 'must be sent with stream-if-object-seq');
+  const commitSeq = wholeNumber('stream-if-object-seq', seq ?? '');
+  return { op: 'delete', id, ifObject: { id: decodedId('stream-if-object', String(object)), commitSeq } };
+}
+
+function decodedId(name: string, encoded: string): string {
+  let id: string;
+  try {
+    id = decodeURIComponent(encoded);
+  } catch {
+    throw invalidField(name, 'must be UTF-8 with percent-encoding');
+  }
+  return checkId(id, name);
 }
 
 /** Only the exact value closes a stream; others are ignored, as the protocol requires. */

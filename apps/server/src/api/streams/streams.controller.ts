@@ -44,6 +44,14 @@ const CREATE_HEADERS: readonly Parameter[] = [
     type: 'integer',
   },
 ];
+const DELETE_HEADERS: readonly Parameter[] = [
+  { name: 'Stream-If-Object', description: 'Id of an object on which the deletion depends, percent-encoded' },
+  {
+    name: 'Stream-If-Object-Seq',
+    description: 'The commit_seq that this object must have; 0 if it must not exist',
+    type: 'integer',
+  },
+];
 const APPEND_HEADERS: readonly Parameter[] = [
   CLOSED,
   {
@@ -134,8 +142,8 @@ export class StreamsController {
     summary: 'Delete a stream',
     status: 204,
     path: PATH,
-    headers: IDEMPOTENCY_HEADERS,
-    errors: ['not_found', 'gone', 'idempotency_key_reused'],
+    headers: [...DELETE_HEADERS, ...IDEMPOTENCY_HEADERS],
+    errors: ['not_found', 'gone', 'precondition_failed', 'idempotency_key_reused'],
   })
   remove(request: HttpRequest, reply: FastifyReply): Promise<void> {
     return this.streams.remove(request, reply);

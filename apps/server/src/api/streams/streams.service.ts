@@ -4,6 +4,7 @@ import { encodeCommand } from '#codec';
 import {
   type CommandOutcome,
   type CommitSeq,
+  CONDITIONAL_DELETES_LEVEL,
   LIMITS,
   type ReadRequest,
   RETRIES_LEVEL,
@@ -31,7 +32,13 @@ import { EventStream } from '../responses/event-stream';
 import { rejection } from '../responses/responses';
 import { followStream, StreamChanges } from './stream-changes';
 import { isTextStream, StreamEvents } from './stream-events';
-import { readAppend, readCreate, refuseStreamConditions, type StreamName } from './stream-requests';
+import {
+  readAppend,
+  readCreate,
+  readDelete,
+  refuseStreamConditions,
+  type StreamName,
+} from './stream-requests';
 import {
   appendResponse,
   contentOf,
@@ -96,7 +103,10 @@ export class StreamsService {
 
   async remove(request: HttpRequest, reply: FastifyReply): Promise<void> {
     const name = this.begin(request, reply);
-    await this.write(name, { op: 'delete', id: name.id }, request, reply);
+    const operation = readDelete(name.id, request.headers);
+    // Older nodes ignore the condition. A refusal would stop all prunes until the end of the upgrade.
+    const isSupported = this.engine.commandLevel >= CONDITIONAL_DELETES_LEVEL;
+    await this.write(name, isSupported ? operation : { op: 'delete', id: name.id }, request, reply);
     reply.status(204).send();
   }
 
@@ -260,7 +270,7 @@ export class StreamsService {
   private begin(request: ApiRequest, reply: ApiReply): StreamName {
     setHeaders(reply, PROTECTIVE_HEADERS);
     if (request.method !== 'GET' && request.method !== 'HEAD')
-      refuseStreamConditions(request.headers, request.method === 'POST');
+      refuseStreamConditions(request.headers, request.method);
     return { ns: request.access.ns, id: checkId(pathParameter(request.params, 'id')) };
   }
 
