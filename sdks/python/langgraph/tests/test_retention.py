@@ -102,6 +102,11 @@ def test_a_rewind_just_before_the_deletion_of_a_stream_keeps_its_value(client, n
         if moments and request.method == "DELETE":
             client.rewind(ns, at_seq=moments.pop())
 
-    with Client(http=lambda: httpx2.Client(event_hooks={"request": [rewind]})) as job:
+    def die(response: httpx2.Response) -> None:
+        if response.request.method == "DELETE":
+            raise InterruptedError
+
+    hooks = {"request": [rewind], "response": [die]}
+    with Client(http=lambda: httpx2.Client(event_hooks=hooks)) as job, pytest.raises(InterruptedError):
         AgentStateSaver(job, ns).prune(["t"], strategy=strategy)
     assert values(AgentStateSaver(client, ns), thread()) == {"document": LARGE}

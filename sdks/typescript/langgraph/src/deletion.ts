@@ -39,6 +39,7 @@ async function deletePage(objects: ThreadObjects, threadId: string, markSeq: num
     { op: isLast ? 'delete' : 'check', id: headId(threadId), if_match: markSeq },
     ...others.map(({ id }) => ({ op: 'delete', id }) as const),
   ]);
-  for (const { id } of streams) await objects.deleteStream(threadId, id.slice(streamPrefix(threadId).length));
+  for (const { id } of streams)
+    await objects.deleteStream(threadId, id.slice(streamPrefix(threadId).length), headId(threadId), markSeq);
   return isLast;
 }

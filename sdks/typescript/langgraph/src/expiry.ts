@@ -103,7 +103,19 @@ export class Renewal {
       else operations.push(await this.operationFor(one, check));
     }
     while (operations.length > 0) await this.apply(operations.splice(0, BATCH_OPERATIONS), check);
-    for (const stream of replaced) await objects.deleteStream(threadId, stream);
+    const users = new Map(all.map((object) => [streamOf(object), object.id]));
+    for (const stream of replaced) {
+      const userId = users.get(stream);
+      if (userId === undefined) await objects.deleteStream(threadId, stream, marker.id, marker.commit_seq);
+      else await this.deleteReplaced(stream, userId);
+    }
+  }
+
+  /** A rewind can give the stream back to its former user, before or after this read. */
+  private async deleteReplaced(stream: string, userId: string): Promise<void> {
+    const [user] = await this.objects.get([userId]);
+    if (!user || streamOf(user) !== stream)
+      await this.objects.deleteStream(this.threadId, stream, userId, user?.commit_seq);
   }
 
   private async operationFor(one: StoredObject, check: BatchOperation): Promise<BatchOperation> {

@@ -115,8 +115,10 @@ export class Pruning {
     }));
     const half = Math.floor(batch.length / 2);
     if ((await this.objects.write(scope.thread_id, deletes).catch(ignoreChanged)) !== undefined) {
-      for (const stream of batch.map(streamOf))
-        if (stream) await this.objects.deleteStream(scope.thread_id, stream);
+      for (const object of batch) {
+        const stream = streamOf(object);
+        if (stream) await this.objects.deleteStream(scope.thread_id, stream, object.id);
+      }
     } else if (half > 0) {
       await this.deleteBatch(scope, batch.slice(0, half));
       await this.deleteBatch(scope, batch.slice(half));

@@ -14,7 +14,7 @@ import type {
 import { UnsettledWrites } from '@agentstate/client/session-log';
 import { streamPrefix, threadPrefix } from './ids.js';
 import { type Ownership, whileOwned } from './ownership.js';
-import { ignoreChanged, LATEST } from './responses.js';
+import { hasCode, ignoreChanged, LATEST } from './responses.js';
 
 /** Leaves room below the server's default request limit of 1 MiB. */
 const INLINE_BYTES = 256 * 1024;
@@ -73,11 +73,7 @@ export class ThreadObjects {
 
   async unpack(content: Content): Promise<Buffer> {
     if ('data' in content) return inflateSync(Buffer.from(content.data, 'base64'));
-    return inflateSync(await this.readStream(content.stream));
-  }
-
-  private readStream(id: string): Promise<Buffer> {
-    return buffer(this.namespace.stream<Uint8Array>(id).read({ live: false }));
+    return inflateSync(await buffer(this.namespace.stream<Uint8Array>(content.stream).read({ live: false })));
   }
 
   /** Applies a batch, and returns its commit position. A plain request, because `batch` cannot name a default author. */
@@ -120,17 +116,20 @@ export class ThreadObjects {
   }
 
   /**
-   * Deletes a stream whose object was deleted, and its marker. A rewind can restore that object until the stream is gone, and
-   * the deletion of a stream takes no condition. In that case, this stores the content again. A later rewind finds no stream,
-   * and skips the thread.
+   * Deletes a stream that no object uses, and its marker, if an object has a version. 0 means its absence. A rewind that
+   * restores the user of the stream must change that object. A later rewind finds no stream, and skips the thread.
    */
-  async deleteStream(threadId: string, id: string): Promise<void> {
-    const content = await this.readStream(id).catch(ignoreChanged);
-    if (content) {
-      await this.dropStream(id);
-      const objects = await this.query({ prefix: threadPrefix(threadId), fields: ['stream'] });
-      const restored = objects.find((object) => streamOf(object) === id);
-      if (restored) return this.upload(new Map([[id, content]]), restored.ttl_seconds);
+  async deleteStream(threadId: string, id: string, objectId: string, commitSeq = 0): Promise<void> {
+    const headers = {
+      'stream-if-object': encodeURIComponent(objectId),
+      'stream-if-object-seq': String(commitSeq),
+      'idempotency-key': randomUUID(),
+    };
+    const path = `/v1/${encodeURIComponent(this.namespace.name)}/streams/${id}`;
+    try {
+      await this.client.request('DELETE', path, { headers });
+    } catch (error) {
+      if (!hasCode(error, 'not_found')) return ignoreChanged(error);
     }
     await this.write(threadId, [{ op: 'delete', id: streamPrefix(threadId) + id }]).catch(ignoreChanged);
   }

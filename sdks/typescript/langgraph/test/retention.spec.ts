@@ -145,12 +145,18 @@ it.each(['keep_latest', 'delete'] as const)(
     const first = await put(saver, THREAD, { document: LARGE });
     const moments = [(await client.put(namespace, { id: 'mark', body: 1 })).commit_seq];
     await put(saver, first, { document: 'short' });
+    let afterDeletion: unknown;
     const send: typeof fetch = async (url, request) => {
       const atSeq = request?.method === 'DELETE' ? moments.pop() : undefined;
-      if (atSeq !== undefined) await client.rewind(namespace, { atSeq });
-      return fetch(url, request);
+      if (atSeq === undefined) return fetch(url, request);
+      await client.rewind(namespace, { atSeq });
+      const response = await fetch(url, request);
+      // The process could die here.
+      afterDeletion = await values(new AgentStateSaver(client, { namespace })).catch(String);
+      return response;
     };
     await new AgentStateSaver(new Client({ fetch: send }), { namespace }).prune(['t'], { strategy });
+    expect(afterDeletion).toEqual({ document: LARGE });
     expect(await values(new AgentStateSaver(client, { namespace }))).toEqual({ document: LARGE });
   },
 );

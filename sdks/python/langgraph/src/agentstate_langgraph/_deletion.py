@@ -53,5 +53,5 @@ async def _delete_page(objects: ThreadObjects, thread_id: str, mark_seq: int) ->
     is_last = len(page) < BATCH_OPERATIONS and not streams
     await objects.write(thread_id, [{**mark, "op": "delete"} if is_last else mark, *deletes])
     for id in streams:
-        await objects.delete_stream(thread_id, id)
+        await objects.delete_stream(thread_id, id, summary_id(thread_id), mark_seq)
     return is_last

@@ -76,7 +76,8 @@ class Renewal:
         # After an interruption, a checkpoint that doesn't expire has no part that does.
         query = {"prefix": thread_prefix(thread_id), "fields": ["stream", "rank"], "order": "id" if ttl else "-id"}
         operations, replaced = [], []
-        for one in await objects.connection.query(query):
+        found = await objects.connection.query(query)
+        for one in found:
             has_ttl = one.ttl_seconds == ttl
             if one.id in (summary_id(thread_id), marker.id) or (has_ttl and one.commit_seq > marker.commit_seq):
                 continue
@@ -86,8 +87,18 @@ class Renewal:
                 operations.append(await self._operation_for(one, check))
         for start in range(0, len(operations), BATCH_OPERATIONS):
             await self._apply(operations[start : start + BATCH_OPERATIONS], check)
+        users = {one.body["stream"]: one.id for one in found if "stream" in (one.body or ())}
         for stream in replaced:
-            await objects.delete_stream(thread_id, stream)
+            if stream in users:
+                await self._delete_replaced(stream, users[stream])
+            else:
+                await objects.delete_stream(thread_id, stream, marker.id, marker.commit_seq)
+
+    async def _delete_replaced(self, stream: str, user_id: str) -> None:
+        """A rewind can give the stream back to its former user, before or after this read."""
+        [user] = await self._objects.connection.get([user_id])
+        if user is None or user.body.get("stream") != stream:
+            await self._objects.delete_stream(self._thread_id, stream, user_id, user.commit_seq if user else 0)
 
     async def _operation_for(self, one: StoredObject, check: Operation) -> Operation:
         ttl = self._expiry.objects

@@ -135,7 +135,7 @@ async def _delete(objects: ThreadObjects, scope: Scope, unused: Sequence[StoredO
             continue
         for one in batch:
             if "stream" in (one.body or ()):
-                await objects.delete_stream(scope.thread_id, one.body["stream"])
+                await objects.delete_stream(scope.thread_id, one.body["stream"], one.id)
 
 
 def _deletion_of(one: StoredObject) -> Operation:

@@ -73,10 +73,7 @@ class ThreadObjects:
     async def unpack(self, body: Mapping[str, Any]) -> bytes:
         if "data" in body:
             return zlib.decompress(a2b_base64(body["data"]))
-        return zlib.decompress(await self._read_stream(body["stream"]))
-
-    async def _read_stream(self, id: str) -> bytes:
-        return b"".join(await items(self._namespace.stream(id).read(live=False)))
+        return zlib.decompress(b"".join(await items(self._namespace.stream(body["stream"]).read(live=False))))
 
     async def write(self, thread_id: str, operations: Sequence[Operation]) -> int:
         """Returns the commit position. No earlier write that was cancelled or has failed is applied after this one."""
@@ -107,19 +104,17 @@ class ThreadObjects:
             self.connection.client.request("POST", f"{self._path}/streams/{id}", content=b"\0", headers=headers)
         )
 
-    async def delete_stream(self, thread_id: str, id: str) -> None:
-        """Deletes a stream whose object was deleted, and its marker.
+    async def delete_stream(self, thread_id: str, id: str, object_id: str, commit_seq: int = 0) -> None:
+        """Deletes a stream that no object uses, and its marker, if an object has a version. 0 means its absence.
 
-        A rewind can restore that object until the stream is gone, and the deletion of a stream takes no condition. In
-        that case, this stores the content again. A later rewind finds no stream, and skips the thread.
+        A rewind that restores the user of the stream must change that object. A later rewind finds no stream, and
+        skips the thread.
         """
-        with suppress(NotFoundError):
-            content = await self._read_stream(id)
-            await self.drop_stream(id)
-            for one in await self.connection.query({"prefix": thread_prefix(thread_id), "fields": ["stream"]}):
-                if one.body and one.body.get("stream") == id:
-                    return await self.upload({id: content}, one.ttl_seconds)
-        with suppress(NotFoundError):
+        condition = {"stream-if-object": quote(object_id, safe=""), "stream-if-object-seq": str(commit_seq)}
+        headers = {**condition, "idempotency-key": uuid4().hex}
+        with suppress(*CONFLICTS):
+            with suppress(NotFoundError):
+                await result(self.connection.client.request("DELETE", f"{self._path}/streams/{id}", headers=headers))
             await self.write(thread_id, [{"op": "delete", "id": stream_prefix(thread_id) + id}])
 
     async def drop_stream(self, id: str) -> None:
