@@ -47,6 +47,47 @@ const CAUSES_NAME = 'agentstate.causes';
 /** An idle suspect is suspended after this time. It can then kill no worker, and makes room for the next suspect. */
 const SUSPECT_STAY_MS = 5_000;
 
+/** The fields of a context that its claim determines. */
+type ClaimedFields = Pick<
+  WorkerRunContext,
+  | 'id'
+  | 'firstId'
+  | 'key'
+  | 'thread'
+  | 'input'
+  | 'metadata'
+  | 'agent'
+  | 'parent'
+  | 'topic'
+  | 'trigger'
+  | 'canReceive'
+  | 'attempt'
+  | 'lease'
+  | 'tenancy'
+  | 'namespace'
+>;
+
+function fieldsOf(claimed: ClaimedRun): ClaimedFields {
+  const { run } = claimed;
+  return {
+    id: run.id,
+    firstId: claimed.first_id ?? run.id,
+    key: claimed.key,
+    thread: run.thread,
+    input: run.input,
+    metadata: run.metadata,
+    agent: run.agent,
+    parent: run.parent,
+    topic: run.topic ?? null,
+    trigger: triggerOf(run),
+    canReceive: claimed.can_receive === true,
+    attempt: run.attempts,
+    lease: claimed.lease,
+    tenancy: claimed.tenancy,
+    namespace: claimed.namespace,
+  };
+}
+
 export class Attempt {
   readonly driver: Driver;
   outcome: Outcome = { output: null };
@@ -125,26 +166,11 @@ export class Attempt {
   context(): WorkerRunContext {
     const { claimed, driver, reports, output, journal } = this.parts;
     const { effects, waits, races } = this;
-    const { run } = claimed;
     return {
-      id: run.id,
-      firstId: claimed.first_id ?? run.id,
-      key: claimed.key,
-      thread: run.thread,
-      input: run.input,
-      metadata: run.metadata,
-      agent: run.agent,
-      parent: run.parent,
-      topic: run.topic ?? null,
-      trigger: triggerOf(run),
-      canReceive: claimed.can_receive === true,
-      attempt: run.attempts,
-      lease: claimed.lease,
-      tenancy: claimed.tenancy,
+      ...fieldsOf(claimed),
       get signal(): AbortSignal {
         return driver.signal;
       },
-      namespace: claimed.namespace,
       pattern: this.worker.pattern,
       answers: waits.answers,
       get isStopped(): boolean {
