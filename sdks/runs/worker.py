@@ -102,7 +102,10 @@ class Steps:
         self.is_one_pass = run.metadata == "one pass"
 
     async def perform(self, steps: Any) -> list[Any]:
-        results = [await result(getattr(self, name)(value)) for step in steps for name, value in step.items()]
+        results = []
+        for step in steps:
+            (name, value), *options = step.items()
+            results.append(await result(getattr(self, name)(value, **dict(options))))
         return [one for one in results if one is not None]
 
     def log(self, name: str, key: str) -> None:
@@ -171,6 +174,9 @@ class Steps:
 
     def nap(self, named: Any) -> Any:
         return None if self.is_one_pass else self.run.sleep(*named)
+
+    async def receive(self, name: str, **options: Any) -> list[Any]:
+        return [message.input for message in await result(self.run.receive(name, **options))]
 
     def call(self, child: Any) -> Any:
         return self.perform(child["input"]) if self.is_one_pass else self.run.call(**child)

@@ -62,7 +62,7 @@ def given_part(actual, expected):
 def perform(client, worker, thread, call):
     runs, (name, first) = client.runs(worker.ns), next(iter(call.items()))
     if name == "send":
-        names = ("if_busy", "retry_of", "agent", "metadata", "delay_seconds", "timeout_seconds")
+        names = ("if_busy", "topic", "retry_of", "agent", "metadata", "delay_seconds", "timeout_seconds")
         options = {option: call[option] for option in names if option in call}
         return runs.send(call.get("thread", thread), call["input"], id=first, **options)
     if name == "events":

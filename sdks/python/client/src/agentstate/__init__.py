@@ -115,6 +115,7 @@ from .options import (
     ReadOptions,
     Retry,
     ChildOptions,
+    SendOptions,
     ServeOptions,
     StepRetry,
     StreamExpiry,
@@ -126,7 +127,7 @@ from .options import (
 )
 from .pages import AsyncPages, Pages
 from .runs import AsyncRuns, Runs
-from .runs._run import Run, RunAnswer, RunEvent, RunQuestion, RunStatus, RunTask, RunWait, valid_output
+from .runs._run import Run, RunAnswer, RunEvent, RunMessage, RunQuestion, RunStatus, RunTask, RunWait, valid_output
 from .runs._triggers import AsyncTriggers, Trigger, TriggerDefinition, Triggers
 from .runs.context import AsyncRunContext, RunContext, current_run
 from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorField, VectorSettings
@@ -254,12 +255,14 @@ __all__ = [
     "RunWait",
     "ChildOptions",
     "RunInterrupted",
+    "RunMessage",
     "RunQuestion",
     "RunStatus",
     "RunTask",
     "Runs",
     "SearchHit",
     "SearchOptions",
+    "SendOptions",
     "ServeOptions",
     "StepRetry",
     "ServerError",

@@ -238,6 +238,13 @@ class ChildOptions(TypedDict, total=False):
     """The run fails after this much time as ``running``. Default: no limit."""
 
 
+class SendOptions(ChildOptions, total=False):
+    """Further options of ``send``."""
+
+    lease: Fence
+    """Stores the run only while this lease of the same namespace is held; raises ``FenceStaleError`` otherwise."""
+
+
 class ServeOptions(TypedDict, total=False):
     """Options of ``serve``."""
 

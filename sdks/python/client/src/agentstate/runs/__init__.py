@@ -14,16 +14,17 @@ from typing_extensions import Unpack
 from .._calls import random_name
 from .._concurrency.runtimes import complete
 from .._concurrency.write_order import turn_of
+from .._input.conditions import missing
 from .._transport import AsyncTransport, Transport
 from ..errors import MAX_SECONDS, ConfigurationError
-from ..options import ChildOptions, Fence, ServeOptions
+from ..options import SendOptions, ServeOptions
 from ._protocol.routes import Routes, needs_namespace
 from ._run import Run, RunEvent, RunStatus, checked_name, child_fields, seconds_from_now
 from ._triggers import AsyncTriggers, Triggers
 from ._worker.worker import Worker
 from .context import AsyncRunContext, RunContext
 
-_IfBusy = Literal["queue", "reject", "interrupt"]
+_IfBusy = Literal["queue", "reject", "interrupt", "join"]
 _AsyncHandler = Callable[[AsyncRunContext], Awaitable[Any]]
 _Handler = Callable[[RunContext], Any]
 # The server has the same default, so the definition of a trigger omits it.
@@ -51,13 +52,18 @@ class _Runs:
         input: Any,
         id: str | None,
         if_busy: _IfBusy,
+        topic: str | None,
         retry_of: str | None,
         delay: float | timedelta | None,
-        lease: Fence | None,
-        options: ChildOptions,
+        options: SendOptions,
     ) -> Run:
         if if_busy not in get_args(_IfBusy):
-            raise ConfigurationError(f"if_busy is {if_busy!r}; use 'queue', 'reject' or 'interrupt'")
+            raise ConfigurationError(f"if_busy is {if_busy!r}; use 'queue', 'reject', 'interrupt' or 'join'")
+        if topic is not None and if_busy != "join":
+            raise ConfigurationError("only a message has a topic; add if_busy='join'")
+        if "lease" in options and options["lease"] is None:
+            raise missing("lease")
+        lease = options.pop("lease", None)
         fields = {
             "id": random_name() if id is None else checked_name("id of a run", id),
             "thread": checked_name("thread", thread),
@@ -67,6 +73,8 @@ class _Runs:
             "retry_of": None if retry_of is None else checked_name("id of a run", retry_of),
             "delay_seconds": seconds_from_now("delay_seconds", delay),
             **child_fields(options),
+            # Servers up to version 0.4.0 refuse this field.
+            **({} if topic is None else {"topic": checked_name("topic", topic)}),
         }
         return await self._routes.send(fields, lease)
 
@@ -89,10 +97,10 @@ class AsyncRuns(_Runs):
         *,
         id: str | None = None,
         if_busy: _IfBusy = "queue",
+        topic: str | None = None,
         retry_of: str | None = None,
         delay_seconds: float | timedelta | None = None,
-        lease: Fence | None = None,
-        **options: Unpack[ChildOptions],
+        **options: Unpack[SendOptions],
     ) -> Run:
         """Stores a run, and returns it. An ``id`` that was sent before returns that run.
 
@@ -100,10 +108,13 @@ class AsyncRuns(_Runs):
         ``interrupt`` stops them first. ``retry_of`` names a finished run, whose idempotency keys this one gets. With
         ``delay_seconds``, the run joins the order of its thread after that time. With ``lease``, such as
         ``run.lease``, the run is only stored while that lease of the same namespace is held.
+
+        ``join`` sends a message: it waits like ``queue``, but an earlier run of its thread and agent can take it with
+        ``receive``, if that names the same ``topic``. It is then ``done``, and ``taken_by`` has the id of that run.
         """
         with turn_of((self._routes.transport, self._routes.ns.name, "runs"), [{"id": thread}]) as turn:
             await turn.wait()
-            return await self._send(thread, input, id, if_busy, retry_of, delay_seconds, lease, options)
+            return await self._send(thread, input, id, if_busy, topic, retry_of, delay_seconds, options)
 
     async def get(self, id: str) -> Run:
         """Returns a run."""
@@ -116,6 +127,9 @@ class AsyncRuns(_Runs):
         status: RunStatus | None = None,
         agent: str | None = None,
         parent: str | None = None,
+        taken_by: str | None = None,
+        taken: bool = False,
+        trigger: str | None = None,
         since: datetime | str | None = None,
         until: datetime | str | None = None,
         limit: int | None = None,
@@ -123,10 +137,14 @@ class AsyncRuns(_Runs):
         """Returns the matching runs in the order of sending. A ``limit`` selects those that changed last.
 
         ``since`` and ``until`` select by the time of the last change: from ``since`` on, and before ``until``. Each is
-        a ``datetime`` with a time zone, or an RFC 3339 string. A pattern takes neither ``thread`` nor ``parent``.
+        a ``datetime`` with a time zone, or an RFC 3339 string.
+
+        ``taken_by`` selects the messages that the run with this id has taken, and ``taken=True`` those of any run.
+        ``trigger`` selects the runs of the trigger with this id. A pattern takes none of these three, and neither
+        ``thread`` nor ``parent``.
         """
-        names = {"thread": thread, "agent": agent, "parent": parent}
-        return [*await self._any_routes.list(names, status, {"since": since, "until": until}, limit)]
+        names = {"thread": thread, "agent": agent, "parent": parent, "taken_by": taken_by, "trigger": trigger}
+        return [*await self._any_routes.list(names, taken, status, {"since": since, "until": until}, limit)]
 
     async def wait(self, id: str, *, timeout_seconds: float | None = None) -> Run:
         """Returns a run when it is waiting or finished. Raises ``WaitTimeoutError`` if the time ends first."""
@@ -198,13 +216,13 @@ class Runs(_Runs):
         *,
         id: str | None = None,
         if_busy: _IfBusy = "queue",
+        topic: str | None = None,
         retry_of: str | None = None,
         delay_seconds: float | timedelta | None = None,
-        lease: Fence | None = None,
-        **options: Unpack[ChildOptions],
+        **options: Unpack[SendOptions],
     ) -> Run:
         """Like ``AsyncRuns.send``."""
-        return complete(self._send(thread, input, id, if_busy, retry_of, delay_seconds, lease, options))
+        return complete(self._send(thread, input, id, if_busy, topic, retry_of, delay_seconds, options))
 
     def get(self, id: str) -> Run:
         """Returns a run."""
@@ -217,13 +235,16 @@ class Runs(_Runs):
         status: RunStatus | None = None,
         agent: str | None = None,
         parent: str | None = None,
+        taken_by: str | None = None,
+        taken: bool = False,
+        trigger: str | None = None,
         since: datetime | str | None = None,
         until: datetime | str | None = None,
         limit: int | None = None,
     ) -> builtins.list[Run]:
         """Like ``AsyncRuns.list``."""
-        names = {"thread": thread, "agent": agent, "parent": parent}
-        return [*complete(self._any_routes.list(names, status, {"since": since, "until": until}, limit))]
+        names = {"thread": thread, "agent": agent, "parent": parent, "taken_by": taken_by, "trigger": trigger}
+        return [*complete(self._any_routes.list(names, taken, status, {"since": since, "until": until}, limit))]
 
     def wait(self, id: str, *, timeout_seconds: float | None = None) -> Run:
         """Like ``AsyncRuns.wait``."""

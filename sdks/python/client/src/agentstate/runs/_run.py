@@ -46,11 +46,24 @@ class RunWait(WireModel):
     """Something that an unfinished run waits for."""
 
     type: str
-    """``delay``, ``worker``, ``retry``, ``question``, ``sleep`` or ``child``."""
+    """``delay``, ``worker``, ``retry``, ``question``, ``sleep``, ``message`` or ``child``."""
     name: str | None = None
-    """The name of the question, the sleep or the child; for a worker, the agent."""
+    """The name of the question, the sleep, the ``receive`` or the child; for a worker, the agent."""
     until: str | None = None
     """The time at which the wait ends."""
+
+
+class RunMessage(WireModel):
+    """A message that a handler has taken with ``receive``."""
+
+    id: str
+    """The id that ``send`` has returned."""
+    input: Any = None
+    """The JSON value that was sent."""
+    metadata: Any = None
+    """The JSON value that was sent for the application."""
+    by: str | None = None
+    """The sender: the subject of the token or, on a server without keys, the client's ``actor``."""
 
 
 class Run(WireModel):
@@ -85,7 +98,7 @@ class Run(WireModel):
     metadata: Any = None
     """The JSON value that was sent for the application."""
     waits_for: list[RunWait] = []
-    """The things that it waits for. A run that waits only for a time or for children is ``queued``."""
+    """The things that it waits for. A run that waits only for a time, a message or children is ``queued``."""
     created_at: str | None = None
     """The time at which it was sent."""
     updated_at: str = ""
@@ -96,6 +109,12 @@ class Run(WireModel):
     """The id of the failed run that this one continues, after ``retry``."""
     successor: str | None = None
     """The id of the run that continues this one, after ``retry``."""
+    topic: str | None = None
+    """The topic of a message."""
+    taken_by: str | None = None
+    """The id of the run that has taken this message. That run has the output."""
+    trigger: dict[str, Any] | None = None
+    """The firing that has sent it: ``{"id", "due_at", "missed"}``, or ``{"id", "object_id", "commit_seq"}``."""
 
 
 class RunEvent(NamedTuple):
@@ -106,6 +125,7 @@ class RunEvent(NamedTuple):
     data: Any
     """The emitted value; the question; ``{"offset"}``; or ``{"status", "output", "error"}``.
 
+    The ``end`` of a taken message also has ``taken_by``, the id of the run to follow.
     A question that accepted no more answers when the event was read has an ``outcome``: ``answered`` or ``unanswered``.
     """
     offset: int

@@ -22,7 +22,17 @@ from ._attempt.calls.spawn import spawn
 from ._attempt.calls.step import Step
 from ._fallbacks.coroutine_methods import coroutine_function, is_submitted
 from ._jobs import Flag
-from ._run import RunAnswer, RunEvent, RunTask, Tenancy, checked_name, child_fields, seconds_from_now, valid_output
+from ._run import (
+    RunAnswer,
+    RunEvent,
+    RunMessage,
+    RunTask,
+    Tenancy,
+    checked_name,
+    child_fields,
+    seconds_from_now,
+    valid_output,
+)
 
 _Duration = float | timedelta
 _Result = Coroutine[Any, Any, Any]
@@ -50,6 +60,12 @@ class _Context:
         """The agent of the run."""
         self.parent: str | None = run.parent
         """The id of the run that has called this one."""
+        self.topic: str | None = run.topic
+        """The topic of the run, if it was sent as a message."""
+        self.trigger: dict[str, Any] | None = run.trigger
+        """The firing that has sent it: ``{"id", "due_at", "missed"}``, or ``{"id", "object_id", "commit_seq"}``."""
+        self.can_receive: bool = attempt.claimed.can_receive
+        """Whether ``receive`` is available. It is once all nodes of the cluster have a version above 0.4.0."""
         self.attempt: int = run.attempts
         """The number of this attempt, from 1."""
         self.answers: dict[str, Any] = attempt.waits.answers
@@ -130,8 +146,8 @@ class _Context:
     ) -> None:
         """For frameworks: sets their hook. Call it at the start of the handler. Both run in the context of the caller.
 
-        ``task_of`` returns the task that calls ``once``, ``ask``, ``sleep`` or ``call``. A replay keeps the order of
-        calls within each task. ``around_wait`` returns a context manager that surrounds one wait.
+        ``task_of`` returns the task that calls ``once``, ``ask``, ``sleep``, ``call`` or ``receive``. A replay keeps
+        the order of calls within each task. ``around_wait`` returns a context manager that surrounds one wait.
         """
         callers = self._attempt.callers
         callers.task_of = task_of or callers.task_of
@@ -162,6 +178,13 @@ class _Context:
         if (checked := seconds_from_now("seconds", seconds)) is None:
             raise ConfigurationError("seconds is None; use a number")
         return lambda is_async: self._attempt.waits.sleep(is_async, name, checked)
+
+    def _receive(self, name: str, topic: str | None, timeout_seconds: _Duration | None) -> _Work:
+        checked_name("name of a wait for messages", name)
+        if topic is not None:
+            checked_name("topic", topic)
+        seconds = seconds_from_now("timeout_seconds", timeout_seconds)
+        return lambda is_async: self._attempt.inbox.receive(is_async, name, topic, seconds)
 
     def _call_many(self, inputs: Mapping[str, Any], options: ChildOptions) -> _Work:
         fields = {"type": "child", **child_fields(options)}
@@ -323,6 +346,25 @@ class AsyncRunContext(_Context):
         return cast(_Result, self._start(self._sleep(name, seconds), f"sleep({name!r})"))
 
     @coroutine_function
+    def receive(
+        self, name: str, *, topic: str | None = None, timeout_seconds: _Duration | None = None
+    ) -> Coroutine[Any, Any, list[RunMessage]]:
+        """Takes the messages that are queued behind this run for its agent, and returns them oldest first.
+
+        It takes those with this ``topic``, or by default those without one, and as many as fit into a result. It waits
+        like ``ask`` until there is one. After ``timeout_seconds`` it returns ``[]``, and with 0 it doesn't wait. A loop
+        may repeat the name, and a replay gets the same messages. So does another try of a ``once`` around it.
+
+        A call that loses a ``race`` or is cancelled while it waits takes nothing, and the next call with its name and
+        topic keeps its deadline. If it is cancelled during the request that takes the messages, the next call with its
+        topic returns them. If the handler returns instead, without another call, it is replayed to get them. So end
+        the wait with ``timeout_seconds`` or ``race`` if other steps follow, and not with ``asyncio.wait_for``.
+
+        Raises ``UnavailableError`` unless ``can_receive`` is true.
+        """
+        return cast(_Result, self._start(self._receive(name, topic, timeout_seconds), f"receive({name!r})"))
+
+    @coroutine_function
     def call(self, name: str, input: Any = None, **options: Unpack[ChildOptions]) -> _Result:
         """Sends a child run, once for each name, and waits like ``ask``.
 
@@ -395,6 +437,12 @@ class RunContext(_Context):
     def sleep(self, name: str, seconds: _Duration) -> None:
         """Like ``AsyncRunContext.sleep``."""
         complete(self._sleep(name, seconds)(False))
+
+    def receive(
+        self, name: str, *, topic: str | None = None, timeout_seconds: _Duration | None = None
+    ) -> list[RunMessage]:
+        """Like ``AsyncRunContext.receive``."""
+        return [*complete(self._receive(name, topic, timeout_seconds)(False))]
 
     def call(self, name: str, input: Any = None, **options: Unpack[ChildOptions]) -> Any:
         """Like ``AsyncRunContext.call``."""

@@ -29,6 +29,7 @@ from .attempt_end import Obstacle, end_after, is_only_timeout, may_be_timeout, r
 from .callers import Callers
 from .calls.earlier_steps import EarlierSteps
 from .calls.effects import EffectHooks, Effects
+from .calls.inbox import Inbox
 from .calls.waits import Waits
 from .causes import verdict_on
 from .driver import Driver, DriverSettings
@@ -95,6 +96,7 @@ class Attempt:
         self.unread = UnreadErrors(self.parts)
         self._earlier = EarlierSteps(self.parts, worker.version)
         self.waits = Waits(self.parts, self._earlier, worker.listen, self.unread.watch)
+        self.inbox = Inbox(self.parts, self.waits)
         self.unawaited: dict[object, str] = {}
         """The calls that have had no effect yet, with their descriptions."""
         self._stay = Stay(self.parts, self.waits, worker.slots, outbox.timers)
@@ -227,6 +229,8 @@ class Attempt:
                 self._has_finished = True
                 self._result = result
                 self.error = error
+                if error is None:
+                    self.inbox.note_return()
                 driver.send(End() if error is None else self._end_with(error, is_of_branch))
         if is_late and isinstance(error, Exception):
             self.unread.report(error)
@@ -297,8 +301,10 @@ class Attempt:
         match action:
             case Start():
                 self.waits.start(action.id)
+                self.inbox.start(action.id)
             case Deliver():
                 self.waits.end(action.id)
+                self.inbox.deliver(action.id)
             case TakeNote():
                 self.journal.add_note(action.note)
                 if action.note["type"] == "revoke":
@@ -327,6 +333,7 @@ class Attempt:
             call = next(iter(self.unawaited.values()))
             return RunFailed(f"{call} was never awaited, so it had no effect; await it, or call it from a thread")
         self._warn_of_unreached_effects()
+        self.inbox.warn_of_unreturned()
         self.output.restart()
         self.output.stop_holding()
         return {"type": "done", "output": self._result}

@@ -17,13 +17,28 @@ from .._jobs import Alarm, Flag
 from .._protocol.outbox import Outbox
 from .._protocol.routes import ClaimedRun
 from .._replay.machine import ReplayMachine
-from .._replay.messages import Action, CallEvent, Cancel, Close, Deliver, End, Event, Finish, Hold, Note, Start, Timer
+from .._replay.messages import (
+    Action,
+    CallEvent,
+    Cancel,
+    Close,
+    Deliver,
+    End,
+    Event,
+    Finish,
+    Hold,
+    Note,
+    Start,
+    Take,
+    Timer,
+)
+from .open_take import OpenTake
 from .scopes import HAS_CONTEXT, Branch, Scope, Scopes
 from .settling import Settling
 
 Reason = Literal["waits", "stopped", "shutdown", "lost", "ended"]
 _REASONS: dict[Reason, str] = {
-    "waits": "waits for an answer, a time or a child",
+    "waits": "waits for an answer, a time, a child or a message",
     "stopped": "was stopped",
     "shutdown": "continues on another worker",
     "lost": "has lost its lease",
@@ -43,7 +58,7 @@ class DriverSettings(NamedTuple):
 
 @dataclass(eq=False)
 class Pending:
-    """A call that waits for the machine. That of a ``hold`` has no event."""
+    """A call that waits for the machine. That of a ``hold`` or a take has no event."""
 
     id: int
     event: CallEvent | None
@@ -56,6 +71,7 @@ class Pending:
     """The place of its delivered outcome."""
     has_lost: bool = False
     is_interrupted: bool = False
+    take: OpenTake | None = None
 
 
 class Driver:
@@ -78,6 +94,8 @@ class Driver:
         self.main_thread: int | None = None
         """The thread of the handler itself."""
         self.next_id = itertools.count(1).__next__
+        self.last_call_id = 0
+        self._take: OpenTake | None = None
         self._claimed = claimed
         self._outbox = outbox
         self._lock = outbox.lock
@@ -146,6 +164,7 @@ class Driver:
         batch = self.current_batch()
         for event in events:
             event.batch = batch
+            self.last_call_id = event.id
         calls = [Pending(event.id, event, scopes) for event in events]
         self.pending.update((call.id, call) for call in calls)
         if threading.get_ident() in (self._racer, self.main_thread):
@@ -198,6 +217,31 @@ class Driver:
             if self.pending or self.is_ending:
                 self._expect_caller()
             self.send(Finish(id))
+
+    def open_take(self, call: Pending, parent: int | None, caller: object) -> None:
+        """Call it with the lock, in reaction to the outcome of a ``receive``."""
+        self.pending[call.id] = call
+        call.take = OpenTake(call.scopes, caller)
+        self.send(Take(call.id, parent))
+
+    def finish_take(self, call: Pending) -> None:
+        """The caller holds the lock."""
+        if self._take:
+            self._take.is_finished = True
+        may_race = any(scope.branch for scope in call.scopes)
+        if not self.is_loop(call.thread) and (may_race or self.pending or self.is_ending):
+            self._settling.expect_threads()
+            self._racer = call.thread if may_race else None
+        self._settling.expect_tasks()
+        self.send(Finish(call.id))
+
+    def decide(self, branch: Branch, competitor: object, decision: Callable[[], None]) -> None:
+        """A branch of a race has ended. A timer or a block of the handler can do so while another branch takes."""
+        with self._lock:
+            if self._take and not self.is_closed and not self._take.belongs_to(branch, competitor):
+                self._take.decisions.append(decision)
+            else:
+                decision()
 
     @contextmanager
     def working(self, *, is_commit: bool = False) -> Iterator[None]:
@@ -312,14 +356,14 @@ class Driver:
 
     def current_batch(self) -> int:
         """The calls of one iteration of the event loop share a batch. Each call of a thread has its own."""
-        is_in_loop = self._is_loop(threading.get_ident())
+        is_in_loop = self.is_loop(threading.get_ident())
         if not (is_in_loop and self._is_batch_open):
             self._batch += 1
             self._is_batch_open = is_in_loop
             self._outbox.timers.call_soon(self._close_batch)
         return self._batch
 
-    def _is_loop(self, thread: int) -> bool:
+    def is_loop(self, thread: int) -> bool:
         return self._outbox.timers.loop is not None and thread == self.main_thread
 
     def _close_batch(self) -> None:
@@ -340,9 +384,17 @@ class Driver:
             return None
         if self._settling.has_busy_threads and (self._racer or not machine.is_held_up):
             return None
+        if self._take and self._take.is_finished:
+            self._end_take()
+            return self._next_event(machine)
         self._must_settle = False
         self._racer = None
         return "settled"
+
+    def _end_take(self) -> None:
+        take, self._take = self._take, None
+        for decision in take.decisions if take else ():
+            decision()
 
     def _step(self, machine: ReplayMachine, event: Event) -> None:
         actions = machine.step(event, self.elapsed_ms)
@@ -360,13 +412,14 @@ class Driver:
                 self._settling.expect_tasks()
             case Start() if call := self.pending.get(action.id):
                 call.is_started = True
+                self._take = call.take or self._take
                 call.changed.set()
                 if not call.event:
                     del self.pending[call.id]
             case Deliver() if call := self.pending.pop(action.id, None):
                 call.place = action.place
                 call.changed.set()
-                if not self._is_loop(call.thread) and (self.pending or self.is_ending):
+                if not self.is_loop(call.thread) and (self.pending or self.is_ending):
                     self._settling.expect_threads()
                     self._racer = call.thread if self._may_race(call) else None
             case Timer():
@@ -387,3 +440,4 @@ class Driver:
         self._settling.forget_threads()
         self.closed.set()
         self._is_renewed_or_closed.set()
+        self._end_take()

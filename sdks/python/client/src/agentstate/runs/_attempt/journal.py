@@ -10,6 +10,7 @@ from ..._calls import json_of
 from .._protocol.outbox import Item, Reports
 from .._protocol.routes import ClaimedRun
 from .._replay.messages import Note
+from .._run import Run
 from .scopes import Effect
 
 Result = Mapping[str, Any]
@@ -29,8 +30,18 @@ def place_of_result(result: Result) -> str:
     return place_of(result.get("kind", "once"), result["name"], result.get("call"))
 
 
+def places_of_waits(run: Run) -> set[str]:
+    """The places of the open waits of a run."""
+    waits = [("sleep" if wait.type == "message" else wait.type, wait.name or "") for wait in run.waits_for]
+    return {place_of(kind, name) for kind, name in waits if kind in ("question", "sleep", "child")}
+
+
 def hints_of(result: Result | None) -> Mapping[str, Any]:
     return (result or {}).get("replay") or {}
+
+
+def _is_empty_take(result: Result) -> bool:
+    return result.get("kind") == "messages" and not result["value"]
 
 
 class Journal:
@@ -46,8 +57,7 @@ class Journal:
         self._on_reach = on_reach
         self._on_progress = on_progress
         self._unreached = {place_of("question", answer.id) for answer in claimed.run.answers}
-        waits = [wait for wait in claimed.run.waits_for if wait.type in ("question", "sleep", "child")]
-        self._unreached_waits = {place_of(wait.type, wait.name or "") for wait in waits}
+        self._unreached_waits = places_of_waits(claimed.run)
         self._pages: dict[int, Sequence[Any]] = {}
         """The notes of earlier attempts, by the number of their result."""
         self._next_page = 0
@@ -78,9 +88,9 @@ class Journal:
 
     @property
     def unreached_effects(self) -> list[str]:
-        """The stored effects and children that the handler has not called."""
+        """The stored effects, children and takes that the handler has not called."""
         results = [self.results[place] for place in sorted(self._unreached) if place in self.results]
-        return [result["name"] for result in results if result.get("kind") != "sleep"]
+        return [result["name"] for result in results if result.get("kind") != "sleep" and not _is_empty_take(result)]
 
     def notes_of(self, type: str) -> list[Any]:
         return [note for note in self.notes if note["type"] == type]

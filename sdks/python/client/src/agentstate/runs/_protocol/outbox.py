@@ -30,7 +30,7 @@ _REQUESTS_IN_FLIGHT = 4
 _BUFFER_BYTES = 1_048_576
 _MAX_BACKOFF_STEPS = 4
 
-Field = Literal["events", "results", "starts", "progress", "stay", "end"]
+Field = Literal["events", "results", "starts", "progress", "stay", "take", "end"]
 
 
 def is_refused_content(error: BaseException | None) -> bool:
@@ -39,9 +39,9 @@ def is_refused_content(error: BaseException | None) -> bool:
 
 
 class Item:
-    """An event, a result or an end."""
+    """An event, a result, a take or an end."""
 
-    __slots__ = ("error", "field", "is_awaited", "is_settled", "json", "needs_output", "settled", "size")
+    __slots__ = ("error", "field", "is_awaited", "is_settled", "json", "messages", "needs_output", "settled", "size")
 
     def __init__(self, field: Field, json: bytes, *, needs_output: bool, is_awaited: bool = True) -> None:
         self.field = field
@@ -52,6 +52,8 @@ class Item:
         self.is_awaited = is_awaited
         self.is_settled = False
         self.error: Exception | None = None
+        self.messages: Sequence[Mapping[str, Any]] = ()
+        """The response to a take."""
         self.settled: Flag | None = None
         """Created by the first wait, because most tokens have none."""
 
@@ -119,6 +121,9 @@ class Reports:
     def stay(self, stay: Mapping[str, Any]) -> Item:
         return self._add(Item("stay", json_of(stay), needs_output=True), True)
 
+    def take_messages(self, take: Mapping[str, Any]) -> Item:
+        return self._add(Item("take", json_of(take), needs_output=True), True)
+
     def progress(self) -> None:
         self._add(Item("progress", b"true", needs_output=False), True)
 
@@ -173,15 +178,15 @@ class Reports:
             fields.setdefault(item.field, []).append(item.json)
             room -= item.size
             self._waiting_bytes -= item.size
-            # The server applies it last, and appends the events of its questions.
-            if item.field == "stay":
+            # The server applies these last. A stay appends the events of its questions, and a report has one take.
+            if item.field in ("stay", "take"):
                 break
         if not sent:
             return None
         self.is_urgent = self.is_urgent and bool(waiting)
         report = b'{%b,"seq":%d' % (self._head, self._seq)
         for field, items in fields.items():
-            form = b',"%b":%b' if field in ("progress", "stay", "end") else b',"%b":[%b]'
+            form = b',"%b":%b' if field in ("progress", "stay", "take", "end") else b',"%b":[%b]'
             report += form % (field.encode(), b",".join(items))
         return report + b"}"
 
@@ -189,12 +194,14 @@ class Reports:
     def sent_bytes(self) -> int:
         return sum(item.size for item in self._sent)
 
-    def accepted(self, is_stopping: bool, is_held_back: bool) -> None:
-        self.is_held_back = is_held_back
+    def accepted(self, response: Mapping[str, Any]) -> None:
+        self.is_held_back = response.get("held_back", False)
         self._seq += 1
         for item in self._returned():
+            if item.field == "take":
+                item.messages = response.get("messages", ())
             item.settle(None)
-        if is_stopping:
+        if response.get("stopping"):
             self._interrupt("stopped")
 
     def refused(self, error: Exception, is_certain: bool) -> None:
@@ -355,7 +362,7 @@ class Outbox:
                 if isinstance(outcome, Exception):
                     reports.refused(outcome, len(senders) == 1)
                 elif outcome[at]["status"] == 200:
-                    reports.accepted(outcome[at].get("stopping", False), outcome[at].get("held_back", False))
+                    reports.accepted(outcome[at])
                 else:
                     reports.refused(api_error(outcome[at]), True)
                 if reports.is_ready:

@@ -64,6 +64,11 @@ class ClaimedRun(NamedTuple):
         return "listener" in self.fields
 
     @property
+    def can_receive(self) -> bool:
+        """False if the cluster has no messages, because some node has not been upgraded."""
+        return bool(self.fields.get("can_receive"))
+
+    @property
     def is_suspect(self) -> bool:
         """The run may have killed its last workers."""
         return "suspect" in self.fields
@@ -119,6 +124,7 @@ class Routes:
     async def list(
         self,
         names: Mapping[str, str | None],
+        taken: bool,
         status: str | None,
         times: Mapping[str, datetime | str | None],
         limit: int | None,
@@ -126,7 +132,8 @@ class Routes:
         if status is not None and status not in STATUSES:
             raise ConfigurationError(f"unknown status {status!r}; use one of {', '.join(STATUSES)}")
         search: dict[str, object] = {kind: checked_name(kind, name) for kind, name in names.items() if name is not None}
-        if self.is_pattern and (refused := search.keys() & {"thread", "parent"}):
+        search |= {"taken": "true"} if taken else {}
+        if self.is_pattern and (refused := search.keys() - {"agent"}):
             raise needs_namespace(self.ns.name, f"a list by {min(refused)}")
         search |= {option: checked_time(option, time) for option, time in times.items() if time is not None}
         search |= {"status": status} if status else {}
@@ -239,6 +246,7 @@ class Routes:
         request = self._write("/claim", json_of({"wait_seconds": wait_seconds, **fields}))
         request.headers["run-suspects"] = "1" if takes_suspect else "0"
         request.headers["run-listener"] = listener
+        request.headers["run-wakes"] = "1"
         request.headers["prefer"] = _PACKED_OUTPUT
         response = await self._send(
             request._replace(wait=_WAIT_SECONDS, abort=abort, on_timeout=lambda: timeouts.append(None), on_failure=warn)

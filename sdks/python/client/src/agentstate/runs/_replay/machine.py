@@ -32,6 +32,7 @@ from .messages import (
     Skip,
     Start,
     Step,
+    Take,
     Timer,
 )
 from .timeouts import Tick, Timeouts
@@ -56,6 +57,8 @@ class ReplayMachine:
         self._commits: set[int] = set()
         """The commits under way. They take no time in a replay, so no outcome overtakes them."""
         self._commit_count = 0
+        self._take_id: int | None = None
+        """The take under way. It belongs to the last outcome, so no other one overtakes it."""
         self._probed: Close | None = None
         """The end of a stuck replay, unless its probe brings the missing calls."""
         self._now = Moment(0, 0)
@@ -115,6 +118,8 @@ class ReplayMachine:
                 self._on_call(event)
             case Hold():
                 self._on_hold(event)
+            case Take():
+                self._on_take(event)
             case Activity():
                 self._calls.lane(event.lane).add_activity(event.batch, self._now.ms, self._reacts_to == "outcome")
             case Finish():
@@ -183,6 +188,14 @@ class ReplayMachine:
         else:
             self._unstarted_holds[event.id] = None
 
+    def _on_take(self, event: Take) -> None:
+        """After the end of the handler, the messages stay queued and become runs."""
+        if self._result and not self._admits(event.parent):
+            return
+        self._take_id = event.id
+        self._calls.work.start(event.id)
+        self._actions.append(Start(event.id))
+
     def _on_finish(self, event: Finish) -> None:
         calls = self._calls
         self._commits.discard(event.id)
@@ -190,7 +203,9 @@ class ReplayMachine:
             calls.mark_unhandled(event.causes, self._now.tick)
         # The code after a block continues without a ``Deliver``.
         if event.id not in calls.open:
-            self._unsettle("other")
+            self._unsettle("outcome" if event.id == self._take_id else "other")
+        if event.id == self._take_id:
+            self._take_id = None
         if event.outcome and event.outcome.error:
             self._timeouts.add_failure(event.id)
         calls.finish(event.id, event.outcome, event.causes)
@@ -279,7 +294,7 @@ class ReplayMachine:
         if self._reacts_to:
             return
         ready = calls.next_ready()
-        if ready and self._status == "running" and not self._commits:
+        if ready and self._status == "running" and not self._commits and self._take_id is None:
             self._commit_count = 0
             self._unsettle("outcome")
             return calls.deliver(ready, self._now)

@@ -36,7 +36,7 @@ class Note(TypedDict):
 
 @dataclass(eq=False, kw_only=True)
 class CallEvent:
-    """The handler calls ``once``, ``ask``, ``sleep`` or ``call``."""
+    """The handler calls ``once``, ``ask``, ``sleep`` or ``call``. A round of ``receive`` is a sleep."""
 
     id: int
     kind: CallKind
@@ -112,6 +112,13 @@ class Hold(NamedTuple):
     """The block is a commit of output."""
 
 
+class Take(NamedTuple):
+    """A ``receive`` that has got its outcome needs the messages. No other outcome is delivered until its ``Finish``."""
+
+    id: int
+    parent: int | None = None
+
+
 class Activity(NamedTuple):
     """A handler without a framework calls ``emit`` or ``hold``, so its timer may have overtaken the open calls."""
 
@@ -120,7 +127,7 @@ class Activity(NamedTuple):
 
 
 class Finish(NamedTuple):
-    """The work of a ``start`` is over: a block has ended, a wait is durable, or a function has an ``outcome``."""
+    """The work of a ``start`` is over: a block, a take, the storing of a wait, or a function with its ``outcome``."""
 
     id: int
     outcome: Outcome | None = None
@@ -134,7 +141,10 @@ class Cancel(NamedTuple):
 
 
 class Repeat(NamedTuple):
-    """A replayed error can't be rebuilt, and its function may be called again. Or the replay must be slower."""
+    """A replayed error can't be rebuilt, and its function may be called again. Or the replay must be slower.
+
+    Or the handler has returned without the messages that this call has taken.
+    """
 
     id: int
 
@@ -153,7 +163,7 @@ PlainEvent = Literal["settled", "awake", "timer", "displaced", "output", "fail",
 - ``fail``: the run must fail, even if the handler catches the error.
 - ``deadline``: the time for the running functions of an ending attempt is over.
 """
-Event = CallEvent | Outcome | Step | Skip | End | Hold | Activity | Finish | Cancel | Repeat | Leave | PlainEvent
+Event = CallEvent | Outcome | Step | Skip | End | Hold | Take | Activity | Finish | Cancel | Repeat | Leave | PlainEvent
 
 
 class Close(NamedTuple):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from concurrent.futures import Future
+from functools import partial
 from typing import Any
 
 from ...._concurrency.runtimes import result_of
@@ -28,13 +29,12 @@ async def race(is_async: bool, parts: Parts, competitors: Sequence[Competitor], 
     decided = Flag()
 
     def decide(winner: Branch, settle: Callable[[Any], None], outcome: Any) -> None:
-        with parts.lock:
-            if not first.done():
-                settle(outcome)
-                driver.close_branches(
-                    [branch for branch in branches if branch is not winner], has_winner=first.exception() is None
-                )
-                decided.set()
+        if not first.done():
+            settle(outcome)
+            driver.close_branches(
+                [branch for branch in branches if branch is not winner], has_winner=first.exception() is None
+            )
+            decided.set()
 
     async def compete(competitor: Competitor, branch: Branch) -> None:
         scope = Scope(branch=branch)
@@ -42,17 +42,21 @@ async def race(is_async: bool, parts: Parts, competitors: Sequence[Competitor], 
             scope.cancel = lambda: task.get_loop().call_soon_threadsafe(task.cancel)
         with driver.scopes.within(scope):
             try:
-                decide(branch, first.set_result, await result_of(competitor() if callable(competitor) else competitor))
+                value = await result_of(competitor() if callable(competitor) else competitor)
+                driver.decide(branch, competitor, partial(decide, branch, first.set_result, value))
             except BaseException as error:
-                decide(branch, first.set_exception, error)
-                if branch.has_lost and isinstance(error, Exception):
-                    unread.report(error)
+                driver.decide(branch, competitor, partial(decide, branch, first.set_exception, error))
+                if isinstance(error, Exception):
+                    await decided.wait(is_async)
+                    if branch.has_lost:
+                        unread.report(error)
 
     jobs = [Job(is_async, compete(*pair)) for pair in zip(competitors, branches, strict=True)]
     try:
         await decided.wait(is_async)
     except asyncio.CancelledError:
         first.cancel()
+        decided.set()
         for job in jobs:
             job.cancel()
         for job in jobs:

@@ -1,4 +1,4 @@
-"""The waits of a handler: for an answer, a time or a child."""
+"""The waits of a handler: for an answer, a time, a child or messages."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from ..._protocol.routes import Outcomes
 from ..._replay.messages import CallKind, Finish, Outcome
 from ..._run import RunAnswer, RunTask, digest_of
 from ..driver import Pending
-from ..journal import place_of, place_of_result
+from ..journal import place_of, place_of_result, places_of_waits
 from ..output.output_set import canonical_json
 from ..parts import Parts
 from .earlier_steps import EarlierSteps
@@ -43,6 +43,8 @@ class _Wait:
     refusal: Exception | None = None
     note: Mapping[str, Any] | None = None
     """It is stored together with the start."""
+    on_delivery: Callable[[int], None] | None = None
+    """Gets the number of the call, with the lock, before the caller continues."""
 
     @property
     def place(self) -> str:
@@ -79,13 +81,13 @@ class Waits:
         self._undelivered: dict[int, _Wait] = {}
         """By the numbers of their calls. A cancelled wait opens again if its timeout fails the attempt."""
         self._open: dict[int, _Wait] = {}
-        self._started = {place_of(wait.type, wait.name or "") for wait in run.waits_for}
+        self._started = places_of_waits(run)
         """The places of the sleeps and children that the server has started."""
         self._orders: dict[str, int] = {}
         self._last_stored_order = 0
 
     @cached_property
-    def _rounds(self) -> SleepRounds:
+    def rounds(self) -> SleepRounds:
         return SleepRounds(self._parts.journal)
 
     def begin(self) -> None:
@@ -130,11 +132,18 @@ class Waits:
 
     async def sleep(self, is_async: bool, call_name: str, seconds: float) -> None:
         def waits_of(lane: str) -> list[_Wait]:
-            name = self._rounds.begin(lane, call_name)
+            name = self.rounds.begin(lane, call_name)
             return [_Wait("sleep", name, call_name, {"type": "sleep", "name": name, "seconds": seconds})]
 
         [wait] = await self._wait_for(is_async, waits_of)
-        self._rounds.end(wait.name)
+        self.rounds.end(wait.name)
+
+    async def until_messages(
+        self, is_async: bool, call_name: str, start: Mapping[str, Any], on_delivery: Callable[[int], None]
+    ) -> None:
+        """For the server and for a replay, this wait is a sleep."""
+        wait = _Wait("sleep", start["name"], call_name, start, on_delivery=on_delivery)
+        await self._wait_for(is_async, lambda lane: [wait])
 
     async def call(self, is_async: bool, starts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
         """Returns the outputs by name."""
@@ -182,6 +191,8 @@ class Waits:
             self._parts.output.pass_last_wait()
         if wait and not wait.refusal:
             self._close_place(wait.place)
+            if wait.on_delivery:
+                wait.on_delivery(id)
 
     def close(self, id: int) -> None:
         """The last call of a wait was cancelled. A child runs on, and a question closes with the next report."""
