@@ -11,6 +11,7 @@ import { deleteCommand, getCommand, patchCommand, putCommand } from './client/ob
 import { runsCommand } from './client/run-commands';
 import { searchCommand } from './client/search-command';
 import { streamsCommand } from './client/stream-commands';
+import { triggersCommand } from './client/trigger-commands';
 import { watchCommand } from './client/watch-command';
 import { clusterCommand } from './cluster/cluster-command';
 import { completionCommand } from './completion/completion-command';
@@ -71,6 +72,7 @@ const COMMANDS = [
   leaseCommand,
   streamsCommand,
   runsCommand,
+  triggersCommand,
   workersCommand,
   exportCommand,
   importCommand,

@@ -8,6 +8,12 @@ export function printJson(terminal: Terminal, value: unknown): void {
   terminal.out(`${stringifyJson(value)}\n`);
 }
 
+/** Renames the fields of an SDK's value to those of the HTTP API, such as `dueAt` to `due_at`. Nested values stay. */
+export function withWireNames(value: object): Record<string, unknown> {
+  const wireName = (name: string): string => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+  return Object.fromEntries(Object.entries(value).map(([name, field]) => [wireName(name), field]));
+}
+
 const GAP = '  ';
 
 /** Prints objects as a table. */

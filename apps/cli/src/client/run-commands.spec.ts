@@ -65,6 +65,59 @@ describe('runs list', () => {
   });
 });
 
+describe('messages and firings', () => {
+  const dueTrigger = { id: 'daily', due_at: TIME, missed: 2 };
+  const waits = [{ type: 'message', name: 'answer', until: null }];
+  const taker = runOf('a', { status: 'queued', error: null, trigger: dueTrigger, waits_for: waits });
+  const message = runOf('b', { status: 'done', error: null, attempts: 0, topic: 'reply', taken_by: 'a' });
+
+  it('have columns in a list, and the names of the HTTP API in JSON', async () => {
+    script([taker, message]);
+    const { out } = await node.run(['runs', 'list', 't/a', '--output', 'table']);
+    expect(out.replace(/ +/g, ' ').split('\n')).toEqual([
+      'ID THREAD STATUS ATTEMPT CHANGED TRIGGER TOPIC TAKEN BY WORKER WAITS FOR INPUT',
+      'a a queued 1 2026-11-23T09:00:00Z daily message for answer null',
+      'b b taken 0 2026-11-23T09:00:00Z reply a null',
+      '',
+    ]);
+    expect(linesOf((await node.run(['runs', 'list', 't/a'])).out)).toMatchObject([
+      { trigger: dueTrigger, topic: null, taken_by: null },
+      { trigger: null, topic: 'reply', taken_by: 'a', status: 'done' },
+    ]);
+  });
+
+  it.each([
+    [['--taken-by', 'a'], 'taken_by=a'],
+    [['--taken'], 'taken=true'],
+    [['--trigger', 'daily'], 'trigger=daily'],
+  ])('are selected by %j, but not with a pattern', async (filter, search) => {
+    await node.run(['runs', 'list', 't/a', ...filter]);
+    const { code, err } = await node.run(['runs', 'list', 't/*', ...filter]);
+    expect(node.received).toMatchObject([{ url: expect.stringContaining(search) as string }]);
+    expect([code, err]).toEqual([2, `agentstate: ${filter[0]} needs one namespace, not a pattern\n`]);
+  });
+
+  it('get a topic only with join', async () => {
+    script(message);
+    const send = ['runs', 'send', 't/a', 'b', '1', '--topic', 'reply'];
+    expect((await node.run(send)).err).toContain('Add --if-busy join');
+    await node.run([...send, '--if-busy', 'join']);
+    expect(JSON.parse(node.received[0]!.body)).toMatchObject({ if_busy: 'join', topic: 'reply' });
+  });
+
+  it('name the run to follow', async () => {
+    const end = {
+      type: 'end',
+      offset: 1,
+      data: { status: 'done', output: null, error: null, taken_by: 'a' },
+    };
+    const headers = { 'content-type': 'text/event-stream' };
+    node.reply = { status: 200, headers, text: `data: ${JSON.stringify(end)}\n\n` };
+    const { out } = await node.run(['runs', 'follow', 't/a', 'b', '--output', 'table']);
+    expect(out).toBe('\n[taken by run a]\n');
+  });
+});
+
 describe('runs retry', () => {
   it.each([
     ['in a script without --yes', undefined, 2],

@@ -13,13 +13,14 @@ import {
 import { shortened } from '../cluster/table';
 import { CommandFailure, outAndWait, type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
-import { printJson, printObject, printTable } from './printing';
+import { printJson, printObject, printTable, withWireNames } from './printing';
 import { type RetryOptions, retryRuns } from './run-retries';
 import { bodyOf, delaySeconds, jsonOf, momentOf, seconds, wholeNumber } from './values';
 
 const STATUSES = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'];
 const PATTERN = 'namespace, or a pattern such as t/eu/*';
-const FILTERS = ['thread', 'agent', 'parent', 'since', 'until', 'limit'] as const;
+const FILTERS = ['thread', 'agent', 'parent', 'trigger', 'since', 'until', 'limit'] as const;
+const OPTIONS_OF_ONE_NAMESPACE = ['--thread', '--parent', '--trigger', '--taken-by', '--taken'];
 /** The server's limit for the error of a run. */
 const ERROR_CHARACTERS = 16_384;
 
@@ -55,7 +56,7 @@ const subcommand = (
     .argument('<namespace>', ns)
     .addHelpText('after', `\nExamples:\n  $ agentstate runs ${name} support ${example}`);
 
-function withRuns<Result>(
+export function withRuns<Result>(
   ns: string,
   options: ConnectionOptions,
   terminal: Terminal,
@@ -69,16 +70,16 @@ function withRuns<Result>(
   );
 }
 
-const fieldsOf = ({ retryOf, waitsFor, createdAt, updatedAt, ...run }: Run): object => ({
-  ...run,
-  retry_of: retryOf,
-  waits_for: waitsFor,
-  created_at: createdAt,
-  updated_at: updatedAt,
-});
+const fieldsOf = (run: Run): object =>
+  withWireNames({ ...run, trigger: run.trigger && withWireNames(run.trigger) });
+
+const WAIT_SUBJECTS: Partial<Record<RunWait['type'], string>> = {
+  worker: 'worker of agent',
+  message: 'message for',
+};
 
 function waitText({ type, name, until }: RunWait): string {
-  const subject = name === null ? type : `${type === 'worker' ? 'worker of agent' : type} ${name}`;
+  const subject = name === null ? type : `${WAIT_SUBJECTS[type] ?? type} ${name}`;
   return until === null ? subject : `${subject} until ${until}`;
 }
 
@@ -102,6 +103,7 @@ function withFilter(command: Command, statuses: readonly string[]): Command {
     .addOption(new Option('--status <status>', 'only the runs with this status').choices(statuses))
     .option('--agent <name>', 'only the runs of this agent')
     .option('--parent <id>', 'only the children of this run; not with a pattern')
+    .option('--trigger <id>', 'only the runs of this trigger, and their children; not with a pattern')
     .option(
       '--since <time>',
       'only the runs whose last change is at or after this time (RFC 3339)',
@@ -110,8 +112,11 @@ function withFilter(command: Command, statuses: readonly string[]): Command {
     .option('--until <time>', 'only the runs whose last change is before this time', time('--until'))
     .option('--limit <n>', 'only the runs that changed last', (text) => wholeNumber(text, '--limit'))
     .hook('preAction', ({ args: [ns] }) => {
-      const option = ['thread', 'parent'].find((name) => command.getOptionValue(name) !== undefined);
-      if (option && ns?.endsWith('*')) throw new UsageError(`--${option} needs one namespace, not a pattern`);
+      const given = command.options.filter(
+        (option) => command.getOptionValue(option.attributeName()) !== undefined,
+      );
+      const flag = OPTIONS_OF_ONE_NAMESPACE.find((name) => given.some(({ long }) => long === name));
+      if (flag && ns?.endsWith('*')) throw new UsageError(`${flag} needs one namespace, not a pattern`);
     });
 }
 
@@ -121,14 +126,22 @@ function causeOf(error: string): string {
   return [...frames].at(-1)?.[2] ?? error.trim().split('\n', 1).join();
 }
 
+function statusText({ status, successor, takenBy }: Run): string {
+  if (takenBy) return 'taken';
+  return status === 'failed' && successor ? 'retried' : status;
+}
+
 function printRuns(terminal: Terminal, ns: string, { status }: ListRunsOptions, all: readonly Run[]): void {
   const columns: Record<string, (run: Run) => string> = {
     ...(ns.endsWith('*') && { NAMESPACE: (run) => run.namespace ?? '' }),
     ID: (run) => run.id,
     THREAD: (run) => run.thread,
-    STATUS: (run) => (run.status === 'failed' && run.successor ? 'retried' : run.status),
+    STATUS: statusText,
     ATTEMPT: (run) => `${run.attempts}`,
     CHANGED: (run) => run.updatedAt.replace(/\.\d+Z$/, 'Z'),
+    ...(all.some(({ trigger }) => trigger) && { TRIGGER: (run) => run.trigger?.id ?? '' }),
+    ...(all.some(({ topic }) => topic) && { TOPIC: (run) => run.topic ?? '' }),
+    ...(all.some(({ takenBy }) => takenBy) && { 'TAKEN BY': (run) => run.takenBy ?? '' }),
     // In a list of failures, the error needs their room.
     ...(status !== 'failed' && {
       WORKER: (run) => run.worker ?? '',
@@ -146,6 +159,8 @@ function listCommand(terminal: Terminal): Command {
     subcommand('list', 'list runs in the order of sending', '--status waiting', PATTERN),
     STATUSES,
   )
+    .option('--taken-by <id>', 'only the messages that this run has taken; not with a pattern')
+    .option('--taken', 'only the messages that any run has taken; not with a pattern')
     .addHelpText('after', `  $ agentstate runs list 't/eu/*' --status failed --since 2026-11-23T09:00:00Z\n`)
     .action(async (ns: string, options: ConnectionOptions & ListRunsOptions) => {
       const all = await withRuns(ns, options, terminal, (runs) => runs.list(options));
@@ -184,7 +199,10 @@ function showCommand(terminal: Terminal): Command {
 }
 
 function sendCommand(terminal: Terminal): Command {
-  const ifBusy = new Option('--if-busy <action>', 'if the thread has an unfinished run (default: queue)');
+  const ifBusy = new Option(
+    '--if-busy <action>',
+    'if the thread has an unfinished run (default: queue); join sends a message, which that run can take',
+  );
   return subcommand(
     'send',
     'store a run for the workers',
@@ -193,7 +211,8 @@ function sendCommand(terminal: Terminal): Command {
     .argument('<thread>', 'name of the thread')
     .argument('[input]', 'JSON value (default: standard input)')
     .option('--id <id>', 'id of the run; one that was sent before prints that run (default: random)')
-    .addOption(ifBusy.choices(['queue', 'reject', 'interrupt']))
+    .addOption(ifBusy.choices(['queue', 'reject', 'interrupt', 'join']))
+    .option('--topic <name>', 'topic of the message; needs --if-busy join')
     .option('--agent <name>', 'agent whose workers serve the run (default: workers without an agent)')
     .option('--delay-seconds <seconds>', 'time before the run joins its thread', (text) =>
       delaySeconds(text, '--delay-seconds'),
@@ -205,6 +224,7 @@ function sendCommand(terminal: Terminal): Command {
     )
     .option('--retry-of <id>', 'finished run whose idempotency keys this one gets, to start it over')
     .option('--metadata <json>', 'JSON value for the application')
+    .addHelpText('after', `  $ agentstate runs send support thread-7 '"yes"' --if-busy join --topic reply\n`)
     .action(
       async (
         ns: string,
@@ -212,6 +232,8 @@ function sendCommand(terminal: Terminal): Command {
         text: string | undefined,
         options: ConnectionOptions & SendOptions & { readonly metadata?: string },
       ) => {
+        if (options.topic !== undefined && options.ifBusy !== 'join')
+          throw new UsageError('only a message has a topic. Add --if-busy join.');
         const metadata = options.metadata === undefined ? undefined : jsonOf(options.metadata, '--metadata');
         const input = await bodyOf(text, undefined);
         await printRun(ns, options, terminal, (runs) => runs.send(thread, input, { ...options, metadata }));
@@ -244,7 +266,7 @@ function textOf(event: RunEvent): string {
     case 'restart':
       return `\n[restart: the output after event ${event.data.offset} no longer counts]\n`;
     case 'end':
-      return `\n[${event.data.status}]\n`;
+      return `\n[${event.data.taken_by ? `taken by run ${event.data.taken_by}` : event.data.status}]\n`;
   }
 }
 

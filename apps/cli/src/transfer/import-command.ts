@@ -10,7 +10,7 @@ import { readRecords } from './records';
 const HELP = `
 Reads the output of "agentstate export", or with --id-field any records as JSON Lines or a JSON array. Objects and streams
 with the same ids are replaced, so an import can be repeated. It stops at the first bad record and names its line. Exported
-objects keep the order and the grouping of their commits, their times, and their expiry.
+objects keep the order and the grouping of their commits, their times, and their expiry. Triggers are stored as paused.
 
 Examples:
   $ agentstate import agent://copy demo.jsonl

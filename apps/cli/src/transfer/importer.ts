@@ -28,6 +28,8 @@ const ASSIGNED = [
   'expires_at',
 ];
 
+const QUEUE_TYPES: readonly unknown[] = [RUN_TYPES.queue, RUN_TYPES.laterQueue, RUN_TYPES.agentQueue];
+
 /** Stores exported objects in the order of their commits, and other records in the order of the file. */
 export class Importer {
   expired = 0;
@@ -207,7 +209,7 @@ export class Importer {
 }
 
 function isQueue({ id = '', type }: PutObject): boolean {
-  return id.startsWith(RUN_IDS.queue) && (type === RUN_TYPES.queue || type === RUN_TYPES.laterQueue);
+  return id.startsWith(RUN_IDS.queue) && QUEUE_TYPES.includes(type);
 }
 
 function isUnfinishedRun({ type, tags }: PutObject): boolean {
