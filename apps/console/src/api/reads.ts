@@ -52,7 +52,7 @@ export const pathOf = (ns: string, name: string): string =>
 export async function listing<Item>(
   client: Client,
   ns: string,
-  name: 'leases' | 'streams' | 'commits' | 'runs',
+  name: 'leases' | 'streams' | 'commits' | 'runs' | 'triggers',
   parameters: Readonly<Record<string, string | number | undefined>>,
 ): Promise<Page<Item>> {
   const search = new URLSearchParams();

@@ -13,6 +13,9 @@ export interface ListedRun extends Pick<
   readonly namespace: string;
   /** Absent on older nodes. */
   readonly successor?: string | null;
+  readonly topic?: string | null;
+  readonly taken_by?: string | null;
+  readonly trigger?: { readonly id: string } | null;
   readonly waits_for: Run['waitsFor'];
   readonly created_seq: number;
   readonly updated_at: string;

@@ -5,7 +5,7 @@ import type { Transcript } from './transcript';
 
 export const STATUSES = ['waiting', 'failed', 'unfinished', 'idle'] as const;
 /** Only a thread with runs has the others. */
-export type Status = (typeof STATUSES)[number] | Exclude<RunState, 'done' | 'stopping'>;
+export type Status = (typeof STATUSES)[number] | Exclude<RunState, 'done' | 'taken' | 'stopping'>;
 
 /** A row of the list. */
 export interface Summary {

@@ -7,10 +7,12 @@ const BADGES = {
   delayed: ['Delayed', 'badge dot'],
   sleeping: ['Sleeping', 'badge dot'],
   calling: ['Waiting for children', 'badge dot'],
+  receiving: ['Waiting for a message', 'badge dot'],
   running: ['Running', 'badge dot running'],
   stopping: ['Stopping', 'badge dot running'],
   stopped: ['Stopped', 'badge dot'],
   done: ['Done', 'badge dot good'],
+  taken: ['Taken', 'badge dot good'],
   idle: ['Idle', 'badge'],
 } as const;
 

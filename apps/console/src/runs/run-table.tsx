@@ -5,6 +5,7 @@ import { hrefOfRun } from '../conversations/runs/threads';
 import { StatusBadge } from '../conversations/status';
 import { causeOf } from '../values/cause';
 import { count, dayAndClock } from '../values/format';
+import { clipped } from '../values/json';
 import { Relative } from '../values/labels';
 
 interface Props {
@@ -58,7 +59,7 @@ interface RowProps {
 }
 
 function Row({ run, isSelected, onToggle }: RowProps): ReactNode {
-  const { namespace, id, thread, agent, parent } = run;
+  const { namespace, id, thread, agent, parent, topic, trigger } = run;
   return (
     <tr>
       <td>
@@ -76,6 +77,18 @@ function Row({ run, isSelected, onToggle }: RowProps): ReactNode {
       <td>
         <a data-row className="item clip" href={hrefOfRun(namespace, run)}>
           <bdi>{parent === null ? thread : `Child ${thread.slice(0, 8)}`}</bdi>
+          {trigger && (
+            <small>
+              {' '}
+              Trigger <bdi>{trigger.id}</bdi>
+            </small>
+          )}
+          {topic && (
+            <small>
+              {' '}
+              Topic <bdi>{topic}</bdi>
+            </small>
+          )}
         </a>
       </td>
       <td>{namespace}</td>
@@ -95,15 +108,18 @@ function Row({ run, isSelected, onToggle }: RowProps): ReactNode {
   );
 }
 
-function stateOf({ status, successor, waits_for: waits }: ListedRun): RunState {
+function stateOf({ status, successor, taken_by: takenBy, waits_for: waits }: ListedRun): RunState {
+  if (takenBy) return 'taken';
   if (status === 'failed' && successor) return 'retried';
   const types = new Set(waits.map(({ type }) => type));
   if (status !== 'queued' || types.has('worker')) return status;
   if (types.has('delay')) return 'delayed';
-  return types.has('child') ? 'calling' : 'sleeping';
+  if (types.has('child')) return 'calling';
+  return types.has('message') ? 'receiving' : 'sleeping';
 }
 
-function reasonOf({ status, error, waits_for: waits }: ListedRun): string {
+function reasonOf({ status, error, taken_by: takenBy, waits_for: waits }: ListedRun): string {
+  if (takenBy) return `Taken by run ${clipped(takenBy, 10)}`;
   const cause = causeOf(error ?? '');
   if (status === 'failed') return cause;
   const children = waits.filter(({ type }) => type === 'child').length;
@@ -116,6 +132,7 @@ function reasonOf({ status, error, waits_for: waits }: ListedRun): string {
     worker: 'Waits for a worker',
     question: `Waits for an answer (${wait.name})${until}`,
     sleep: `Sleeps (${wait.name})${until}`,
+    message: `Waits for a message (${wait.name})${until}`,
     child: `Waits for ${count(children, 'child run')}`,
   };
   return texts[wait.type];

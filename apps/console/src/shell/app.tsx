@@ -13,6 +13,7 @@ import {
   ServerIcon,
   SignOutIcon,
   TableIcon,
+  ZapIcon,
 } from '@primer/octicons-react';
 import { type ComponentType, lazy, Suspense, useEffect, useState } from 'react';
 import { ActivityView } from '../activity/activity-view';
@@ -68,6 +69,12 @@ const VIEWS: Readonly<Record<View, ViewParts>> = {
     Icon: LightBulbIcon,
     Content: lazy(async () => ({ default: (await import('../memory/memory-view')).MemoryView })),
     Panel: lazy(async () => ({ default: (await import('../memory/entity-panel')).EntityPanel })),
+  },
+  triggers: {
+    title: 'Triggers',
+    Icon: ZapIcon,
+    Content: lazy(async () => ({ default: (await import('../triggers/triggers-view')).TriggersView })),
+    Panel: lazy(async () => ({ default: (await import('../triggers/trigger-panel')).TriggerPanel })),
   },
   objects: { title: 'Objects', Icon: TableIcon, Content: ObjectsView },
   time: { title: 'Time', Icon: HistoryIcon, Content: TimeView },

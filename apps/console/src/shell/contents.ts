@@ -4,6 +4,7 @@ import type { Namespace } from '#client';
 import { useRead } from '../api/reads';
 import { formatsIn } from '../conversations/decoders';
 import { holdsMemory } from '../memory/ids';
+import { holdsTriggers } from '../triggers/triggers';
 import { CONTENT_VIEWS, NAMESPACE_VIEWS, navigate, useRoute, type View } from './route';
 
 const PROBE_MS = 10_000;
@@ -11,6 +12,7 @@ const PROBE_MS = 10_000;
 const PROBES: Readonly<Record<(typeof CONTENT_VIEWS)[number], (objects: Namespace) => Promise<boolean>>> = {
   conversations: async (objects) => (await formatsIn(objects)).length > 0,
   memory: holdsMemory,
+  triggers: holdsTriggers,
 };
 
 /** The tabs of the open namespace. */

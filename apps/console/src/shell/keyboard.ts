@@ -32,7 +32,7 @@ function actionOf(event: KeyboardEvent, route: Route, openPalette: () => void): 
   if (key === 'j' || key === 'k') return () => focusRow(document, key === 'j' ? 1 : -1);
   if (key === '/') return () => document.querySelector<HTMLElement>('[type=search]')?.focus();
   if (key === 'Escape' && route.id) return () => navigate({ id: undefined, step: undefined });
-  if (/^[1-6]$/.test(key))
+  if (/^[1-7]$/.test(key))
     return () => document.querySelectorAll<HTMLElement>('.tabs a')[Number(key) - 1]?.click();
   return key === '?' ? openPalette : undefined;
 }

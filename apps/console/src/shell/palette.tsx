@@ -50,7 +50,7 @@ export function Palette({ onClose }: { onClose: () => void }) {
         ))}
       </div>
       <small className="row wrap">
-        <kbd>/</kbd> Filter <kbd>j k</kbd> Rows <kbd>1–6</kbd> Tabs <kbd>Esc</kbd> Close
+        <kbd>/</kbd> Filter <kbd>j k</kbd> Rows <kbd>1–7</kbd> Tabs <kbd>Esc</kbd> Close
       </small>
     </Modal>
   );

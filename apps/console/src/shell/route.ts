@@ -3,7 +3,7 @@ import { useSyncExternalStore } from 'react';
 export const NAMESPACE_VIEWS = ['objects', 'time', 'activity', 'streams'] as const;
 export const GLOBAL_VIEWS = ['namespaces', 'runs', 'approvals', 'cluster'] as const;
 /** These have a tab only in namespaces with their kind of content; see contents.ts. */
-export const CONTENT_VIEWS = ['conversations', 'memory'] as const;
+export const CONTENT_VIEWS = ['conversations', 'memory', 'triggers'] as const;
 /** `namespace` redirects to the first tab of a namespace. */
 const VIEWS_OF_NAMESPACE = ['namespace', ...CONTENT_VIEWS, ...NAMESPACE_VIEWS] as const;
 export type View = (typeof VIEWS_OF_NAMESPACE | typeof GLOBAL_VIEWS)[number];
@@ -16,7 +16,7 @@ export interface Route {
   readonly view: View;
   /** Empty in views without a namespace. */
   readonly ns: string;
-  /** The open object, stream or conversation. */
+  /** The open object, stream, trigger or conversation. */
   readonly id?: string;
   /** The text of the filter. */
   readonly q?: string;

@@ -14,6 +14,7 @@ const ROWS = 20;
 const KINDS = new Map([
   ['error', 'Error'],
   ['sleep', 'Sleep'],
+  ['messages', 'Messages'],
   ['child', 'Child run'],
 ]);
 

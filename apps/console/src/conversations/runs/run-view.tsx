@@ -18,6 +18,7 @@ import type { ShownRun } from './reader';
 import { QuestionCard } from './question-card';
 import type { StoredRun } from './stored-run';
 import { Waits } from './waits';
+import { Firing, TakenMessages } from './wakes';
 
 /** An idle worker claims a run within milliseconds. */
 const UNCLAIMED_MS = 5_000;
@@ -53,6 +54,9 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
         <Name label="Agent" name={run.agent} />
         <Name label="Worker" name={worker} />
         {run.parent === undefined ? <Name label="Sent by" name={sentBy} /> : <Callers ns={ns} run={run} />}
+        {run.trigger !== undefined && <Firing ns={ns} run={run} />}
+        <Name label="Topic" name={run.topic} />
+        {run.takenBy !== undefined && <LinkedRun ns={ns} id={run.takenBy} label="Taken by" />}
         <Name label="Stopped by" name={status === 'done' ? undefined : stoppedBy} />
         {run.continues !== undefined && <LinkedRun ns={ns} id={run.continues} label="Continues" />}
         {run.successor !== undefined && <LinkedRun ns={ns} id={run.successor} label="Continued by" />}
@@ -68,6 +72,7 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
       )}
       {dueMs !== undefined && <Unclaimed dueMs={dueMs} run={run} />}
       {run.hasChildren && <Children ns={ns} run={run} />}
+      {run.mayReceive && <TakenMessages ns={ns} run={run} />}
       {attempts > 0 && <Effects ns={ns} shown={shown} />}
     </section>
   );

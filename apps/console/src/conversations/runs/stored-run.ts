@@ -9,8 +9,12 @@ export const queueId = (thread: string): string => `runs/queue/${thread}`;
 const UNFINISHED = ['queued', 'running', 'waiting'];
 export const STATUSES = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'] as const;
 
-/** The status of a run for people. A `calling` run waits for its children, and a `retried` one has a successor. */
-export type RunState = Run['status'] | 'delayed' | 'sleeping' | 'calling' | 'stopping' | 'retried';
+/**
+ * The status of a run for people. A `calling` run waits for its children, a `receiving` one waits for a message, and a
+ * `retried` one has a successor. A `taken` one is a message that another run has received.
+ */
+export type RunState =
+  Run['status'] | 'delayed' | 'sleeping' | 'calling' | 'receiving' | 'stopping' | 'retried' | 'taken';
 
 type RunBody = Pick<Run, 'id' | 'thread' | 'input' | 'status' | 'attempts' | 'questions'> &
   Partial<Pick<Run, 'output' | 'error' | 'worker' | 'metadata'>> & {
@@ -41,6 +45,12 @@ export interface StoredRun {
   /** The failed run that it continues, and the run that continues it. */
   readonly continues: string | undefined;
   readonly successor: string | undefined;
+  readonly topic: string | undefined;
+  readonly takenBy: string | undefined;
+  /** The id of the trigger that has sent it. */
+  readonly trigger: string | undefined;
+  /** Only such a run can have taken messages. */
+  readonly mayReceive: boolean;
 }
 
 /** Returns a field if it is a valid time. */
@@ -84,18 +94,27 @@ export function runsIn(objects: readonly (StoredObject | null)[]): StoredRun[] {
       hasChildren: children !== undefined,
       continues: nameAt(body, 'continues'),
       successor,
+      topic: nameAt(body, 'topic'),
+      takenBy: nameAt(body, 'taken_by'),
+      trigger: nameAt(at(body, 'trigger'), 'id'),
+      mayReceive: at(body, 'wakes') === true,
     };
   });
 }
 
-function nameAt(body: RunBody, field: string): string | undefined {
-  const name = at(body, field);
+function nameAt(value: unknown, field: string): string | undefined {
+  const name = at(value, field);
   return isName(name) ? name : undefined;
 }
 
 function stateOf(body: RunBody, paused: string | undefined, successor: string | undefined): RunState {
   if (body.status === 'failed' && successor !== undefined) return 'retried';
+  if (body.status === 'done' && nameAt(body, 'taken_by') !== undefined) return 'taken';
   if (paused === undefined) return body.status;
   if (paused === 'delay') return 'delayed';
-  return listAt(body, 'children').length > 0 ? 'calling' : 'sleeping';
+  if (listAt(body, 'children').length > 0) return 'calling';
+  return listAt(body, 'sleeps').some(isReceive) ? 'receiving' : 'sleeping';
 }
+
+/** A `receive` is stored as a sleep that a message ends. */
+export const isReceive = (sleep: unknown): boolean => at(sleep, 'receives') === true;

@@ -82,4 +82,4 @@ export function summaryOf({ latest, active }: ThreadRuns, stored: Summary | unde
 }
 
 const statusOf = ({ state }: StoredRun): Summary['status'] =>
-  state === 'done' ? 'idle' : state === 'stopping' ? 'running' : state;
+  state === 'done' || state === 'taken' ? 'idle' : state === 'stopping' ? 'running' : state;

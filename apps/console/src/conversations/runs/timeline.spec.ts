@@ -5,19 +5,25 @@ import { textIn } from './content';
 import type { ShownRun } from './reader';
 import { timelineOf } from './timeline';
 
-/** Texts with a question mark are the user's. Each run appears as its status. */
-function shown(stored: string[], runs: [input: string, status: RunStatus][], live = ''): string[] {
+/** Texts with a question mark are the user's. Each run appears as its status. The first run is the taker. */
+function shown(stored: string[], runs: [input: string, status: RunStatus | 'taken'][], live = ''): string[] {
   const turns = turnsOf(
     stored.map((text) => ({
       role: text.endsWith('?') ? 'user' : 'assistant',
       parts: [{ kind: 'text', text }],
     })),
   );
-  const all = runs.map(([input, status]) => {
+  const all = runs.map(([input, status], index) => {
     const isBehind = status === 'queued';
-    const body = { input, status, attempts: isBehind ? 0 : 1 };
+    const takenBy = status === 'taken' ? '0' : undefined;
+    const body = {
+      id: `${index}`,
+      input,
+      status: takenBy ? 'done' : status,
+      attempts: isBehind || takenBy ? 0 : 1,
+    };
     return {
-      run: { body, isFinished: !isBehind && status !== 'running' },
+      run: { body, takenBy, isFinished: !isBehind && status !== 'running' },
       output: [],
       isBehind,
     } as unknown as ShownRun;
@@ -48,6 +54,18 @@ it('places each run after its messages, also if inputs repeat', () => {
   expect(shown(['A?', 'x', 'B?', 'y'], runs, 'x').join(' ')).toBe(
     'A? x stopped B? y done A? x running B? queued',
   );
+});
+
+it('finds the input of a run before the messages that it has taken', () => {
+  const rows = shown(
+    ['A?', 'x', 'B?'],
+    [
+      ['A?', 'running'],
+      ['B?', 'taken'],
+    ],
+    'xy',
+  );
+  expect(rows.join(' ')).toBe('A? x B? y running done');
 });
 
 it('keeps a run whose message was replaced, without its texts', () => {

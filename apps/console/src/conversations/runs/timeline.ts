@@ -21,7 +21,8 @@ export function timelineOf(
   for (const shown of runs.toReversed()) {
     const { isFinished, body } = shown.run;
     const text = inputText(body.input);
-    const start = body.attempts > 0 ? startOf(turns, end, text, isFinished) : -1;
+    const taken = runs.flatMap(({ run }) => (run.takenBy === body.id ? inputText(run.body.input) : []));
+    const start = body.attempts > 0 ? startOf(turns, end, { text, taken }, isFinished) : -1;
     const stored = start < 0 ? [] : turns.slice(start + 1, end);
     const input: Part = text ? { kind: 'text', text } : { kind: 'data', label: 'Input', value: body.input };
     const output = isFinished || shown.isBehind ? shown.output : live;
@@ -46,12 +47,26 @@ export function timelineOf(
   return rows;
 }
 
+interface UserTexts {
+  /** That of a run's input. */
+  readonly text: string;
+  /** Those of the messages that it has taken, which follow its input. */
+  readonly taken: readonly string[];
+}
+
 /** Returns the index of a run's input before `end`, or -1. A run without a text continues the last message of the user. */
-function startOf(turns: readonly Turn[], end: number, text: string, isFinished: boolean): number {
+function startOf(
+  turns: readonly Turn[],
+  end: number,
+  { text, taken }: UserTexts,
+  isFinished: boolean,
+): number {
   for (let index = end - 1; index >= 0; index--) {
     const { role, parts } = turns[index]!;
     if (role !== 'user') continue;
-    if (text === '' || textIn(parts) === text) return index;
+    const stored = textIn(parts);
+    if (stored !== text && taken.includes(stored)) continue;
+    if (text === '' || stored === text) return index;
     if (!isFinished) break;
   }
   return -1;

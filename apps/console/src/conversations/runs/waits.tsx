@@ -2,7 +2,7 @@ import type { ReactNode } from 'react';
 import { count, dayAndClock } from '../../values/format';
 import { Author } from '../../values/labels';
 import { listAt, textAt } from '../fields';
-import { isName, type StoredRun, timeAt } from './stored-run';
+import { isName, isReceive, type StoredRun, timeAt } from './stored-run';
 
 const SLEEPS = 5;
 
@@ -29,10 +29,21 @@ export function Waits({ run, isBehind }: { run: StoredRun; isBehind?: boolean })
         .slice(0, SLEEPS)
         .map((sleep, index) => (
           <span key={index} className="clip">
-            Sleeps (<bdi>{textAt(sleep, 'id')}</bdi>) <Until ts={timeAt(sleep, 'until')} />
+            {sleepText(sleep)} (<bdi>{textAt(sleep, 'id')}</bdi>) <Until ts={timeAt(sleep, 'until')} />
           </span>
         ))}
       {children > 0 && <span>Waits for {count(children, 'child run')}</span>}
+    </>
+  );
+}
+
+function sleepText(sleep: unknown): ReactNode {
+  if (!isReceive(sleep)) return 'Sleeps';
+  const topic = textAt(sleep, 'topic');
+  if (topic === undefined) return 'Waits for a message';
+  return (
+    <>
+      Waits for a message with topic <bdi>{topic}</bdi>
     </>
   );
 }
