@@ -96,6 +96,20 @@ export class RunsApi {
     return response.status === 204 ? [] : response.json<Claimed[]>();
   }
 
+  /** Claims as a worker that supports messages and triggers. */
+  async claimWakes(more: object = {}): Promise<Claimed[]> {
+    const claim = { owner: 'w', ttl: 600, limit: 100, ...more };
+    const response = await this.call('POST', 'runs/claim', claim, {
+      'run-wakes': '1',
+      'run-listener': 'ear',
+    });
+    return response.status === 204 ? [] : response.json<Claimed[]>();
+  }
+
+  async runs(search = ''): Promise<Record<string, unknown>[]> {
+    return (await this.call('GET', `runs?limit=1000&${search}`)).json();
+  }
+
   async start(id: string, more?: object): Promise<Claimed> {
     await this.send(id, more);
     return (await this.claim())[0]!;

@@ -17,6 +17,10 @@ const ACTIONS: Readonly<Record<RunAction['type'], true>> = {
   permit: true,
   end_permit: true,
   align: true,
+  batch: true,
+  put_trigger: true,
+  delete_trigger: true,
+  fire: true,
 };
 
 /** Such texts follow the action, because escaping them again could double their size. */

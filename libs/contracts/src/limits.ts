@@ -125,6 +125,20 @@ export const LIMITS = {
   runSleeps: 1_000,
   /** Messages that one `receive` takes. */
   takenMessages: 256,
+  /** Sends in one batch, and the runs that they may interrupt. */
+  batchSends: 64,
+  batchInterruptedRuns: 128,
+  /** Triggers of a namespace that are not paused. Each change is compared with every filter. */
+  triggerSchedules: 1_000_000,
+  triggerFilters: 100,
+  /** Size of the definition of a trigger, as JSON. Each firing stores it again. */
+  triggerBytes: 65_536,
+  /** Firings in one command. */
+  triggerFirings: 64,
+  /** The highest count of the missed times of a schedule. */
+  triggerMissed: 1_000,
+  /** Default of `max_runs_per_hour` for a filter. */
+  triggerRunsPerHourDefault: 10_000,
   /** Permits of one namespace, and those that one request for work asks about. */
   runPermits: 1_000,
   /** Default time to live of a finished run (seven days), and the longest delay of a retry. */

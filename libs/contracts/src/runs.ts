@@ -1,6 +1,8 @@
 // The commands of runs. `sdks/runs/FORMAT.md` describes the objects and streams that they change.
 import type { ObjectVersion, Provenance } from './changes';
 import type { Fence, IdempotencyKey } from './identifiers';
+import type { Operation } from './operations';
+import type { TriggerAction } from './triggers';
 
 /** The command level from which on the state machine has runs. */
 export const RUNS_LEVEL = 9;
@@ -13,6 +15,7 @@ export const RUN_IDS = {
   result: 'runs/result/',
   events: 'runs/events/',
   failure: 'runs/failure/',
+  trigger: 'runs/trigger/',
 } as const;
 
 /**
@@ -31,6 +34,26 @@ export const RUN_TYPES = {
   agentQueue: 'runs.agent-queue',
   result: 'runs.result',
   failure: 'runs.failure',
+  trigger: 'runs.trigger',
+} as const;
+
+/** The tags of messages and triggers. With their prefix, no filter for the tags of an application matches them. */
+export const WAKE_TAG_PREFIX = 'runs.';
+export const WAKE_TAGS = {
+  /** `open` or `taken`. */
+  message: 'runs.message',
+  topic: 'runs.topic',
+  takenBy: 'runs.taken_by',
+  /** The trigger that has sent a run, or the run at the top of its tree. */
+  trigger: 'runs.trigger',
+  /** A digest of the trigger and the object of a run, until that run starts. */
+  firing: 'runs.firing',
+  /** `true` if the change of an object has fired a run. */
+  fromChange: 'runs.from_change',
+  /** Of a trigger: its kind, `active` or `paused`, and the reason why it waits. */
+  kind: 'runs.kind',
+  state: 'runs.state',
+  reason: 'runs.reason',
 } as const;
 
 export const UNFINISHED_STATUSES = ['queued', 'running', 'waiting'] as const;
@@ -58,6 +81,7 @@ export interface RunsCommand {
 /** Fields whose names end with `Json` are compact JSON text. */
 export type RunAction =
   | SendRun
+  | SendWithWrites
   | ClaimRuns
   | WithdrawClaim
   | ReportRuns
@@ -68,7 +92,8 @@ export type RunAction =
   | TerminateRuns
   | GrantPermit
   | EndPermit
-  | AlignRuns;
+  | AlignRuns
+  | TriggerAction;
 
 /** The fields that a caller or a parent gives to a new run. */
 export interface NewRun {
@@ -93,6 +118,15 @@ export interface SendRun extends NewRun {
   readonly retentionSeconds: number;
   /** The finished run whose idempotency keys this one gets. */
   readonly retryOf?: string | undefined;
+  readonly fence?: Fence | undefined;
+}
+
+/** Applies a write and sends runs in one commit. The results are those of the operations, and then the runs' objects. */
+export interface SendWithWrites {
+  readonly type: 'batch';
+  /** None of them changes an object of runs. */
+  readonly operations: readonly Operation[];
+  readonly sends: readonly SendRun[];
   readonly fence?: Fence | undefined;
 }
 

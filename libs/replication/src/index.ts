@@ -68,6 +68,8 @@ export { Forks } from './features/forks/forks';
 export type { DefaultSettings } from './features/forks/inherited-settings';
 export { type Difference, PastReads } from './features/forks/past-reads';
 export type { QuotaReport } from './features/quotas/fullest-namespaces';
+export { nextCronMs } from './features/triggers/cron';
+export { zoneNamed } from './features/triggers/zones';
 export type { RunsReport } from './features/runs/run-metrics-part';
 export type { TracedCommand, WriteTracer } from './group/write-tracer';
 export { RegionChanged } from './cluster/region-change';

@@ -1,5 +1,5 @@
 import { CodecError, type CommandView, NumberOutOfRange, viewCommand, type WriteView } from '#codec';
-import type { Applied, CommitSeq, LogIndex, Term } from '#contracts';
+import { type Applied, type CommitSeq, isTriggerAction, type LogIndex, type Term } from '#contracts';
 import { applyCompact, applyTrim } from './retention/apply-compact';
 import { applyDropNamespace } from './moves/apply-drop-namespace';
 import { applyExpire } from './retention/apply-expire';
@@ -7,7 +7,7 @@ import { applyImport } from './moves/apply-import';
 import { applyLease } from './leases/apply-lease';
 import { applyOwnership } from './moves/apply-ownership';
 import { applyRemove } from './objects/apply-remove';
-import { applyWrite } from './objects/apply-write';
+import { type AmendRun, applyWrite } from './objects/apply-write';
 import { rebuiltResults, storedResults } from './objects/stored-result';
 import { BatchState } from './batch/batch-state';
 import { applyClaim } from './leases/apply-claim';
@@ -35,6 +35,10 @@ import { repairWithoutBudget } from './runs/unbudgeted-repair';
 import { applyErasure, applyErasureRound, applyErasureStep } from './erasure/apply-erasure';
 import { applyRemoval, BEING_REMOVED, isRefusedByRemoval } from './erasure/apply-removal';
 import { applyForget, applyForgottenNames, forgetEmptied } from './retention/empty-namespaces';
+import { applyTriggers } from './triggers/apply-triggers';
+import { asPaused } from './triggers/copies';
+
+const amendRun: AmendRun = (state, put) => asPaused(state, put) ?? withTrueAuthors(state, put);
 
 /** An entry of a batch. It has no command if it was skipped, and only a time if it has exceeded its budget. */
 interface BatchEntry {
@@ -196,12 +200,12 @@ export class ApplyBatch {
     const { state, builder, lastSeq } = this;
     switch (view.kind) {
       case 'write': {
-        const write = applyWrite(view, { state, builder, tsMs, amendRun: withTrueAuthors });
+        const write = applyWrite(view, { state, builder, tsMs, amendRun });
         const steps = view.merge ? applyMerge(state, view, view.merge, write) : write;
         return view.idempotency ? this.writeOnce(view, tsMs, steps) : steps;
       }
       case 'calls':
-        return applyCalls(view, { state, builder, tsMs, amendRun: withTrueAuthors, lastSeq });
+        return applyCalls(view, { state, builder, tsMs, amendRun, lastSeq });
       case 'remove':
         if (view.streams) return applyOnce(state, view, tsMs, () => removeStreams(state, view, tsMs));
         return onceInSteps(state, view, tsMs, applyRemove(state, view, tsMs));
@@ -217,8 +221,14 @@ export class ApplyBatch {
         return applyOnce(state, view, tsMs, () => applyClaim(state, view, tsMs, builder));
       case 'streams':
         return applyStreams(state, view, tsMs);
-      case 'runs':
-        return onceInSteps(state, view, tsMs, applyRuns(view, { state, builder, tsMs }));
+      case 'runs': {
+        const { action } = view;
+        const context = { state, builder, tsMs };
+        const steps = isTriggerAction(action)
+          ? applyTriggers(view, action, context)
+          : applyRuns(view, action, context);
+        return onceInSteps(state, view, tsMs, steps);
+      }
       case 'fork':
         return applyFork(state, view, tsMs);
       case 'rewind':

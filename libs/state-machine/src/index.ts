@@ -138,3 +138,15 @@ export { isRunName, resultsOf, StoredRun } from './runs/stored-run';
 export { epochAt } from './streams/epochs';
 export { JsonPaths } from './json/json-paths';
 export { findValue } from './json/json-spans';
+export { intervalMs, missingTrigger } from './triggers/apply-triggers';
+export { ChangeMatcher, matchingChanges } from './triggers/matching-changes';
+export {
+  activeTriggers,
+  countThrottled,
+  type IndexedTrigger,
+  nextWithTriggers,
+  readTrigger,
+  signalTriggers,
+  type TriggerSignals,
+} from './triggers/read-triggers';
+export { StoredTrigger } from './triggers/stored-trigger';

@@ -25,6 +25,7 @@ const ASSIGNED = [
   'ts',
   'by',
   'trace',
+  'trigger',
   'expires_at',
 ];
 

@@ -23,6 +23,7 @@ import { SnapshotsModule } from './snapshots/snapshots.module';
 import { StreamsModule } from './streams/streams.module';
 import { TimeModule } from './time/time.module';
 import { TokensModule } from './tokens/tokens.module';
+import { TriggersModule } from './triggers/triggers.module';
 import { WatchModule } from './watch/watch.module';
 
 /** Lists the resources, in the order of the OpenAPI document. */
@@ -44,6 +45,7 @@ import { WatchModule } from './watch/watch.module';
     WatchModule,
     StreamsModule,
     RunsModule,
+    TriggersModule,
     McpModule,
     TokensModule,
     HealthModule,

@@ -3,7 +3,7 @@ import type { DiskStatus, JobReport, QuotaReport, RunsReport, WaitObserver } fro
 import { FAULT_REASONS } from '#transport';
 import { registerDiskMetrics } from './disk-metrics';
 import { registerQuotaMetrics } from './quota-metrics';
-import { registerRunMetrics } from './run-metrics';
+import { registerRunMetrics, registerTriggerMetrics } from './run-metrics';
 import { FastHistogram, type Observations } from './fast-histogram';
 import { waitMetrics } from './wait-metrics';
 
@@ -42,6 +42,7 @@ export interface EngineObserver {
   readGauges(gauges: () => EngineGauges): void;
   readQuotas(report: () => readonly QuotaReport[]): void;
   readRuns(report: () => Promise<RunsReport>): void;
+  readTriggers(throttled: () => ReadonlyMap<string, number>): void;
 }
 
 /** One group's replica on this node. */
@@ -123,6 +124,10 @@ export class EngineMetrics implements EngineObserver {
 
   readRuns(report: () => Promise<RunsReport>): void {
     registerRunMetrics(this.registry, report);
+  }
+
+  readTriggers(throttled: () => ReadonlyMap<string, number>): void {
+    registerTriggerMetrics(this.registry, throttled);
   }
 
   /** Stops reading the engine, whose files are about to be closed. Counters and histograms stay available. */

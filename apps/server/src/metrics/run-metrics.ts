@@ -35,3 +35,18 @@ export function registerRunMetrics(registry: Registry, report: () => Promise<Run
     },
   });
 }
+
+export function registerTriggerMetrics(
+  registry: Registry,
+  throttled: () => ReadonlyMap<string, number>,
+): void {
+  new Gauge({
+    name: 'triggers_throttled',
+    help: 'Triggers that wait for their rate, a full thread or a quota, in the groups that this node leads',
+    labelNames: ['reason'],
+    registers: [registry],
+    collect(): void {
+      for (const [reason, count] of throttled()) this.set({ reason }, count);
+    },
+  });
+}

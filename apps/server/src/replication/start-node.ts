@@ -89,6 +89,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
     metrics.readGauges(() => gauges(node, data, bus));
     metrics.readQuotas(() => node.quotas.report());
     metrics.readRuns(() => node.runs.report());
+    metrics.readTriggers(() => node.triggers.throttled());
     await shards.startOthers({
       httpPort: lifecycle.httpPort,
       peers: { address, local, ownSecret },

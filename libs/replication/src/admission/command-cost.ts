@@ -1,4 +1,11 @@
-import type { Call, Command, Operation, RunAction, StreamOperation } from '#contracts';
+import {
+  type Call,
+  type Command,
+  countFirings,
+  type Operation,
+  type RunAction,
+  type StreamOperation,
+} from '#contracts';
 import { evaluateRead, type StateReader } from '#state-machine';
 
 // The time that a leader needs to replicate and apply a command. Only the proportions matter: see `CommitWindow`.
@@ -42,10 +49,14 @@ export function costOfCommand(command: Command, state: StateReader | undefined):
   else if (command.kind === 'runs') costMs += costOfRuns(command.action);
   else if (command.kind === 'fork')
     for (const entry of command.entries) costMs += OPERATION_MS + entry.length * BYTE_MS;
+  if (command.kind === 'runs' && command.action.type === 'batch')
+    for (const operation of command.action.operations) addOperation(command.ns, operation);
   return costMs;
 }
 
 function costOfRuns(action: RunAction): number {
+  if (action.type === 'batch') return action.sends.reduce((sum, send) => sum + costOfRuns(send), 0);
+  if (action.type === 'fire') return (countFirings(action) + action.firings.length) * TRANSITION_MS;
   if (action.type === 'claim') return action.candidates.length * TRANSITION_MS;
   if (action.type !== 'report')
     return TRANSITION_MS + (action.type === 'send' ? action.inputJson.length * BYTE_MS : 0);

@@ -8,12 +8,14 @@ import {
   type CompactCommand,
   CONDITIONAL_DELETES_LEVEL,
   COPIES_LEVEL,
+  countFirings,
   EARLY_ROUND,
   type ErasureCommand,
   type ExpireCommand,
   FENCED_APPENDS_LEVEL,
   type ForkCommand,
   type ImportCommand,
+  isTriggerAction,
   LIMITS,
   needsListener,
   receivesMessages,
@@ -255,7 +257,9 @@ function storesObjects({ operations }: Pick<WriteCommand, 'operations'>): boolea
 
 /** A run can still be answered, stopped and ended. */
 function growsRuns({ action }: RunsCommand): boolean {
-  if (action.type !== 'report') return ['send', 'retry', 'claim'].includes(action.type);
+  if (action.type === 'fire') return countFirings(action) > 0;
+  if (action.type !== 'report')
+    return ['send', 'batch', 'retry', 'claim', 'put_trigger'].includes(action.type);
   return action.reports.some(
     ({ eventsJson, results, starts, take }) =>
       eventsJson !== '' || results.length > 0 || (starts ?? take) !== undefined,
@@ -291,6 +295,7 @@ function levelOfWrite({ operations, merge }: WriteCommand): number {
 }
 
 function levelOfRuns({ action }: RunsCommand): number {
+  if (action.type === 'batch' || isTriggerAction(action)) return WAKES_LEVEL;
   if (action.type === 'send' && action.ifBusy === 'join') return WAKES_LEVEL;
   if (action.type === 'report' && action.reports.some(receivesMessages)) return WAKES_LEVEL;
   if (action.type === 'discard') return RUN_ERRORS_LEVEL;

@@ -25,6 +25,7 @@ import type { Reopenings } from '../features/reopening/reopenings';
 import type { SearchOperations } from '../features/search/search-part';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
 import type { TimeOperations } from '../features/time/time-part';
+import type { TriggerOperations } from '../features/triggers/triggers-part';
 import type { Jobs } from '../jobs/jobs';
 import type { Shortage } from '../protocol/disk-reports';
 import type { ReadOptions, ReadResponse, RequestOptions } from '../protocol/reads';
@@ -106,6 +107,7 @@ export interface Engine {
   /** For queues in front of the engine, so that the node reports their waits with its own. */
   readonly queues: QueueOptions;
   readonly pools: PoolOperations;
+  readonly triggers: TriggerOperations;
   readonly search: SearchOperations;
   readonly access: AccessDocuments;
   readonly backupHistories: BackupHistories;

@@ -77,6 +77,10 @@ export class Node {
     return this.operations.quotas;
   }
 
+  get triggers(): Features['operations']['triggers'] {
+    return this.operations.triggers;
+  }
+
   get runs(): Features['operations']['runs'] {
     return this.operations.runs;
   }

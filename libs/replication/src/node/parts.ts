@@ -35,6 +35,7 @@ import { type SearchOperations, searchPart } from '../features/search/search-par
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
 import { type TimeOperations, timePart } from '../features/time/time-part';
+import { type TriggerOperations, triggersPart } from '../features/triggers/triggers-part';
 import { electionTimeoutMs, type NodeOptions, type NodeTuning } from './node-options';
 
 export interface Features {
@@ -53,6 +54,7 @@ export interface Features {
     readonly snapshots: SnapshotsPart['operations'];
     readonly claims: ClaimsPart['operations'];
     readonly pools: PoolOperations;
+    readonly triggers: TriggerOperations;
     readonly watches: ChangesPart['operations'];
     readonly search: SearchOperations;
     readonly quotas: QuotasPart['operations'];
@@ -74,6 +76,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   const changes = changesPart(context, settings);
   const claims = claimsPart(context);
   const pools = poolsPart(context, claims);
+  const triggers = triggersPart(context);
   const search = searchPart(context);
   const reviews = new Reviews(context);
   const quotas = quotasPart(context, settings, reviews);
@@ -100,6 +103,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       changes,
       claims,
       pools,
+      triggers,
       search,
       // Before the parts whose work it finds.
       reviews,
@@ -137,6 +141,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
       snapshots: snapshots.operations,
       claims: claims.operations,
       pools: pools.operations,
+      triggers: triggers.operations,
       watches: changes.operations,
       search: search.operations,
       quotas: quotas.operations,

@@ -23,6 +23,7 @@ export function replicatedEngine(
     disk: context.disk,
     jobs: context.jobs,
     pools: operations.pools,
+    triggers: operations.triggers,
     search: operations.search,
     cluster: admin,
     time,

@@ -9,7 +9,7 @@ import type { Digest } from '../rows/object-row';
 import { matchesWholeThreads } from '../runs/filters';
 import { childIdsIn, childKey, lineageIn, threadDigest } from '../runs/lineage';
 import { StoredRun } from '../runs/stored-run';
-import type { Marks } from './marks';
+import type { Marks } from '../batch/erasure-marks';
 import type { Selector } from './selector';
 
 const EVENTS_ID = /^runs\/events\/([0-9a-f]{32})$/;
@@ -82,6 +82,11 @@ export class Descendants {
     const key = EVENTS_ID.exec(tags['events'] ?? '')?.[1];
     if (tags['children'] === undefined || key === undefined) return;
     if (this.step.marks.add(this.scoped(`keys of ${decodeUtf8(id)}`), key)) this.afterNewMark();
+  }
+
+  /** Erases a further thread whose name has the form of a child's. */
+  addThread(thread: string): void {
+    this.mark(`thread ${threadDigest(this.step.digest, thread)}`);
   }
 
   private includesThread(thread: string, createdSeq: number): boolean {

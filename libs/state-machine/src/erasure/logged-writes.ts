@@ -11,6 +11,8 @@ export function hasMatchingWrite(bytes: Uint8Array, ns: string, filters: readonl
   if (target?.ns !== ns || !target.isWrite) return false;
   const { command } = decodeCommand(bytes);
   if (command.kind === 'runs') {
+    const operations = command.action.type === 'batch' ? command.action.operations : [];
+    if (operations.some((one) => filters.some((filter) => mayMatch(one, filter)))) return true;
     // Other actions don't name their thread.
     const { thread } = command.action as { readonly thread?: string };
     const mayBe = (wanted = thread): boolean => wanted === (thread ?? wanted);

@@ -42,7 +42,8 @@ import { matchesWholeThreads } from '../runs/filters';
 import { hasRunRules, readRules, Rules } from '../rows/rules-row';
 import { resultsOf } from '../runs/stored-run';
 import { Descendants } from './descendants';
-import { Marks } from './marks';
+import { ErasedFirings } from './erased-firings';
+import { Marks } from '../batch/erasure-marks';
 import { ownedStream, removeOwnedStream } from './owned-streams';
 import { comparesOnlyIds, type Selector, selectorOf, selects } from './selector';
 
@@ -76,6 +77,8 @@ export class RowErasureStep {
   private readonly marks: Marks;
   /** Absent under the rules of 0.3, which erase only the runs of children. */
   private readonly descendants: Descendants | undefined;
+  /** Absent under the rules of 0.4. */
+  private readonly firings: ErasedFirings | undefined;
 
   constructor(
     private readonly state: BatchState,
@@ -88,17 +91,20 @@ export class RowErasureStep {
     this.selectors = snapshotSelectors ?? [selectorOf(erasure.filter ?? {})];
     this.marks = new Marks(state, ns.number);
     if (!snapshotSelectors && readRules(state.rows) < Rules.budget) return;
-    this.descendants = new Descendants(
-      {
-        erasureId: erasure.id,
-        rules: state.rulesVersion,
-        marks: this.marks,
-        digest: state.digest,
-        spend: (bytes) => this.spend(bytes),
-        repeat: () => this.marks.raise(this.repetition, 1),
-      },
-      this.selectors,
+    const { marks, selectors } = this;
+    const shared = {
+      erasureId: erasure.id,
+      marks,
+      spend: (bytes: number): void => this.spend(bytes),
+      repeat: (): void => marks.raise(this.repetition, 1),
+    };
+    const descendants = new Descendants(
+      { rules: state.rulesVersion, digest: state.digest, ...shared },
+      selectors,
     );
+    this.descendants = descendants;
+    if (state.rulesVersion >= Rules.runErrors)
+      this.firings = new ErasedFirings({ state, ns: ns.number, selectors, descendants, ...shared });
   }
 
   /** Updates the erasure, and returns the deletions for watchers. */
@@ -149,10 +155,12 @@ export class RowErasureStep {
     for (const [[key, value]] of this.scan(Table.heads)) {
       const [id, head] = [key.subarray(PREFIX_BYTES), new HeadRow(value)];
       const live = { id, labels: head.labels, createdSeq: head.createdSeq };
+      const json = (): Uint8Array => readVersion(state.rows, ns.number, head).json;
       const mayMatch =
         this.selectors.some(({ objects }) => selects(objects, id, head.labels)) ||
         this.belongsToErasedRun(id, head.labels, head.createdSeq) ||
-        this.descendants?.includes(live, () => readVersion(state.rows, ns.number, head).json);
+        this.descendants?.includes(live, json) ||
+        this.firings?.includes(live, json);
       if (!mayMatch) continue;
       this.spend(head.jsonBytes);
       if (!this.matches(readVersion(state.rows, ns.number, head))) continue;
@@ -268,6 +276,7 @@ export class RowErasureStep {
 
   /** The results and children of a run are erased with it. Their ids can sort before its id, so they need another pass. */
   private repeatForResults(): void {
+    this.firings?.endPass();
     if (this.marks.get(this.repetition) === 0) return;
     this.marks.delete(this.repetition);
     this.erasure.phase = 'objects';
@@ -407,7 +416,8 @@ export class RowErasureStep {
   /** Objects that were created after the request match only in the thread of a descendant. */
   private matches(change: ChangeRow): boolean {
     if (!change.isPut) return false;
-    if (this.descendants?.includes(change, () => change.json)) return true;
+    const json = (): Uint8Array => change.json;
+    if (this.descendants?.includes(change, json) || this.firings?.includes(change, json)) return true;
     if (change.createdSeq > this.erasure.id) return false;
     const { id, labels } = change;
     if (this.belongsToErasedRun(id, labels, change.createdSeq)) return true;

@@ -16,6 +16,7 @@ import type { StateReader } from '../store/state-reader';
 import { removeStream, storeStream, withData } from '../streams/stored-streams';
 import { piecesFrom } from '../streams/stream-data';
 import { decodeStream, encodeStream, readStreamRow, type StreamRow } from '../streams/stream-row';
+import { pauseInPlace } from '../triggers/copies';
 
 /** Rows that a piece reads or creates, and its size. Writes of the group wait for one piece at a time. */
 const PIECE_ROWS = 384;
@@ -222,8 +223,10 @@ function addObject(state: BatchState, ns: OpenNamespace, reader: ByteReader, tsM
     readonly not_before?: string;
     readonly attempts?: number;
   };
+  const version = inNamespace(original, ns.name);
+  pauseInPlace(state, version);
   state.putObject(place, headKey(ns.number, id, 0, id.length), id, {
-    version: inNamespace(original, ns.name),
+    version,
     createdMs: fields.created_at === undefined ? 0 : Date.parse(fields.created_at),
     notBeforeMs: fields.not_before === undefined ? 0 : Date.parse(fields.not_before),
     attempts: fields.attempts ?? 0,

@@ -33,6 +33,7 @@ type WriteView = Extract<CommandView, { kind: 'write' }>;
 interface WritePlace extends ChangePlace {
   /** The {@link previousTime}, if the write needs it. */
   readonly previousMs: number;
+  readonly trigger: string | undefined;
 }
 
 /** An operation and the object that it applies to. */
@@ -63,13 +64,15 @@ export interface WriteContext {
   readonly builder: ObjectRowBuilder;
   readonly tsMs: number;
   readonly amendRun?: AmendRun | undefined;
+  /** The trigger whose run has requested a write without a fence of its own. */
+  readonly trigger?: string | undefined;
+  /** The write is only checked. */
+  readonly isDryRun?: true;
 }
 
 /** Applies a write. All checks run before the first change, so a rejected write changes nothing. */
-export function* applyWrite(
-  view: WriteView,
-  { state, builder, tsMs, amendRun }: WriteContext,
-): Steps<Applied> {
+export function* applyWrite(view: WriteView, context: WriteContext): Steps<Applied> {
+  const { state, builder, tsMs, amendRun, isDryRun } = context;
   if (view.operations.length === 0)
     return rejected('invalid_request', 'a write needs at least one operation');
   if (hasDuplicateId(view)) return rejected('invalid_request', 'duplicate object id in batch');
@@ -102,7 +105,7 @@ export function* applyWrite(
     const amended = put && isIdOfRuns(id) && amendRun?.(state, { ns: number, view, put, bytes, live });
     if (amended) replacePut(state, view, target, amended);
   }
-  if (targets.every(({ operation }) => operation.op === 'check'))
+  if (isDryRun || targets.every(({ operation }) => operation.op === 'check'))
     return unchanged({
       kind: 'done',
       commitSeq: state.counters.commitSeq,
@@ -113,6 +116,7 @@ export function* applyWrite(
   const prevCommitSeq = ns.commitSeq;
   const seq = (state.counters.commitSeq + 1) as CommitSeq;
   const { provenance } = view;
+  const trigger = context.trigger ?? triggerOfFence(state, view, number, tsMs);
   const previousMs = targets.some(({ put }) => put?.copied) ? previousTime(state, ns, tsMs) : 0;
   const results: OperationResult[] = [];
   const events: ChangeEvent[] = [];
@@ -123,7 +127,7 @@ export function* applyWrite(
       results.push(checked(target));
       continue;
     }
-    const place: WritePlace = { ns, seq, operation, tsMs, prevCommitSeq, provenance, previousMs };
+    const place: WritePlace = { ns, seq, operation, tsMs, prevCommitSeq, provenance, previousMs, trigger };
     const event = change(state, view, target, place, builder);
     events.push(event);
     results.push(event.object ? { kind: 'object', json: event.object } : { kind: 'deleted' });
@@ -144,6 +148,16 @@ export function checkFence(
   const held = heldLease(state.rows, ns, encodeUtf8(fence.key), tsMs);
   if (held?.token === fence.token) return undefined;
   return rejected('fence_stale', `lease ${JSON.stringify(fence.key)} is not held with token ${fence.token}`);
+}
+
+/** Returns the trigger that has sent the run whose lease fences a write. */
+export function triggerOfFence(
+  state: BatchState,
+  { fence }: Pick<WriteView, 'fence'>,
+  ns: number,
+  tsMs: number,
+): string | undefined {
+  return fence && heldLease(state.rows, ns, encodeUtf8(fence.key), tsMs)?.trigger;
 }
 
 /** Adds the index of the failed operation to the rejection of a batch. */
@@ -319,6 +333,7 @@ function change(
     mergeOrder: copied?.mergeOrder,
     expiresAtMs: expiryOf(ttlSeconds, copied, tsMs),
     provenance: place.provenance,
+    trigger: place.trigger,
     prevCommitSeq: place.prevCommitSeq,
     endedSeq: stored?.commitSeq ?? 0,
     endedOperation: stored?.operation ?? 0,

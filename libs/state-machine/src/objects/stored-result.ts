@@ -16,6 +16,7 @@ interface Tail {
   readonly attempts?: number;
   readonly by?: string;
   readonly trace?: string;
+  readonly trigger?: string;
   readonly ts: string;
 }
 
@@ -79,6 +80,7 @@ function rebuilt(
     tsMs,
     expiresAtMs: put.ttlSeconds === undefined ? 0 : tsMs + put.ttlSeconds * 1000,
     provenance: { by: fields.by, trace: fields.trace },
+    trigger: fields.trigger,
     prevCommitSeq: 0,
     endedSeq: 0,
     endedOperation: 0,

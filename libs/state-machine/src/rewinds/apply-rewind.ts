@@ -22,6 +22,7 @@ import type { RewindContext } from './context';
 import { checkThreads, extendPlan, hasPlanRows, takePlanned } from './plan';
 import { writeReversals } from './reversal';
 import { withThreadNames } from './skipped-threads';
+import { spareTriggers } from './spared-triggers';
 import { stopRuns } from './stopped-runs';
 
 export function applyRewind(state: BatchState, command: RewindCommand, tsMs: number): Applied {
@@ -85,9 +86,11 @@ export function* applyRewindStep(command: RewindStepCommand, commit: CommitConte
     if (verdict !== 'fits') rewind.refusal = verdict;
   }
   const context = { ns, rewind, ...commit };
-  const changes = yield* continuePhase(context);
+  const changes = [...(yield* continuePhase(context))];
   const isInLastPhase = rewind.phase === 'objects' || rewind.phase === 'discarding';
-  if (isInLastPhase && !hasPlanRows(context)) finish(context);
+  const isFinished = isInLastPhase && !hasPlanRows(context);
+  if (isFinished && !rewind.refusal) changes.push(...(yield* spareTriggers(context)));
+  if (isFinished) finish(context);
   else state.rows.put(rewindKey(ns.number), encodeRewind(rewind));
   return { ...done(state), changes };
 }

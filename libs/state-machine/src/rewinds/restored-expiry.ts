@@ -6,7 +6,7 @@ import { decodeVersionEntry } from '../rows/version-index';
 import { ChangeKind } from '../store/format';
 import { versionKey } from '../store/keys';
 import type { RewindContext } from './context';
-import { trailingFields } from './trailing-fields';
+import { trailingFields } from '../rows/trailing-fields';
 
 /** Limits the work for one object. After more changes since the moment, its deletion counts as an expiry. */
 const VERSIONS_PER_OBJECT = 4_096;

@@ -15,7 +15,7 @@ import { ROW_BYTES, type Steps } from '../store/steps';
 import type { RewindContext } from './context';
 import { restoredExpiry } from './restored-expiry';
 import { renewStream } from './skipped-threads';
-import { type TrailingFields, trailingFields } from './trailing-fields';
+import { type TrailingFields, trailingFields } from '../rows/trailing-fields';
 
 /** The change that a rewind makes to one object. */
 interface Reversal {

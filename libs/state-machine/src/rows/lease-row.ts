@@ -10,22 +10,27 @@ export interface LeaseRow {
   readonly owner: string;
   readonly token: number;
   readonly expiresAtMs: number;
+  /** Of the lease of a run: the trigger that has sent that run. Writes with this lease don't fire it. */
+  readonly trigger?: string | undefined;
 }
 
-export function encodeLease({ owner, token, expiresAtMs }: LeaseRow): Uint8Array {
+export function encodeLease({ owner, token, expiresAtMs, trigger }: LeaseRow): Uint8Array {
   const ownerBytes = utf8Length(owner);
   const writer = new ByteWriter(14 + sizedLength(ownerBytes));
   writer.u48(expiresAtMs);
   writer.u64(token);
   writer.string(owner, ownerBytes);
+  if (trigger !== undefined) writer.string(trigger);
   return writer.finish();
 }
 
 export function decodeLease(row: Uint8Array): LeaseRow {
   const bytes = new ByteReader(row);
   const lease = { expiresAtMs: bytes.u48(), token: bytes.u64(), owner: bytes.string() };
+  if (bytes.remaining === 0) return lease;
+  const trigger = bytes.string();
   bytes.expectEnd('a lease row');
-  return lease;
+  return { trigger, ...lease };
 }
 
 /** Returns a lease if it is held at `nowMs`. */

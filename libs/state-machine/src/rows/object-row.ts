@@ -15,6 +15,8 @@ export interface VersionFields {
   readonly notBeforeMs: number;
   readonly attempts: number;
   readonly provenance?: Provenance | undefined;
+  /** The trigger whose run has written the version. */
+  readonly trigger?: string | undefined;
   readonly tsMs: number;
   /** The `ts` of a copied version. The row keeps the time of the change. */
   readonly shownMs?: number | undefined;
@@ -61,6 +63,7 @@ const PIECES = {
   attempts: encodeUtf8(',"attempts":'),
   by: encodeUtf8(',"by":'),
   trace: encodeUtf8(',"trace":'),
+  trigger: encodeUtf8(',"trigger":'),
   ts: encodeUtf8(',"ts":"'),
   end: encodeUtf8('"}'),
 };
@@ -165,6 +168,7 @@ export class ObjectRowBuilder {
     }
     if (fields.provenance?.by) this.writeText(PIECES.by, fields.provenance.by);
     if (fields.provenance?.trace) this.writeText(PIECES.trace, fields.provenance.trace);
+    if (fields.trigger !== undefined) this.writeText(PIECES.trigger, fields.trigger);
     row.raw(PIECES.ts);
     writeTime(row, fields.shownMs ?? fields.tsMs);
     row.raw(PIECES.end);

@@ -15,6 +15,8 @@ import { equalBytes, hasPrefix, KeyMap } from '../store/key-map';
 import { headKey, leaseKey } from '../store/keys';
 import type { Overlay } from '../store/overlay';
 import { HeadRow, readLabels } from './head-row';
+import { readRules, Rules } from './rules-row';
+import { entryOfTrigger, TRIGGER_PREFIX } from './trigger-index';
 
 /** Stands for no agent. No agent has an empty name. */
 export const NO_AGENT = '';
@@ -78,9 +80,10 @@ export const decodeRunCount = (row: Uint8Array): number => new ByteReader(row).u
 
 /** Returns the number of the namespace that a row of the index belongs to; `undefined` for any other row. */
 export function namespaceOfIndexRow(key: Uint8Array): number | undefined {
-  if (key[0] === Table.freeQueues) return new ByteReader(key, 1).u32();
+  if (key[0] === Table.freeQueues || key[0] === Table.triggers) return new ByteReader(key, 1).u32();
   if (key[0] === Table.runTimes) return new ByteReader(key, 2 + TIME_BYTES).u32();
-  return key[0] === Table.runCounts ? new ByteReader(key, 2).u32() : undefined;
+  const isCount = key[0] === Table.runCounts || key[0] === Table.triggerCounts;
+  return isCount ? new ByteReader(key, 2).u32() : undefined;
 }
 
 /** The row that one object has in the index, and the count that includes it. */
@@ -106,8 +109,10 @@ export class RunIndexer {
 
   /** Must be called before the row with this key changes. */
   note(key: Uint8Array): void {
-    const isRun = key[0] === Table.heads && hasPrefix(key, ID_START, RUN_PREFIX);
-    if (!isRun && !hasPrefix(key, ID_START, QUEUE_PREFIX)) return;
+    const isRunOrTrigger =
+      key[0] === Table.heads &&
+      (hasPrefix(key, ID_START, RUN_PREFIX) || hasPrefix(key, ID_START, TRIGGER_PREFIX));
+    if (!isRunOrTrigger && !hasPrefix(key, ID_START, QUEUE_PREFIX)) return;
     const ns = new ByteReader(key, 1).u32();
     const ofHead = key[0] === Table.heads ? key : headKey(ns, key, ID_START, key.length);
     if (this.changed.get(ofHead)) return;
@@ -142,6 +147,10 @@ export class RunIndexer {
     const head = new HeadRow(row);
     const { type, tags } = readLabels(head.labels);
     if (isIdOfRun(id)) return type === RUN_TYPES.run ? entryOfRun(ns, id, head, tags) : undefined;
+    if (hasPrefix(id, 0, TRIGGER_PREFIX)) {
+      const isTrigger = type === RUN_TYPES.trigger && readRules(this.rows) >= Rules.runErrors;
+      return isTrigger ? entryOfTrigger(ns, id, head, tags) : undefined;
+    }
     const agent = agentOfQueue(type, tags);
     if (agent === undefined || tags['state'] !== 'ready' || this.rows.get(leaseKey(ns, id))) return undefined;
     return entryOfQueue(ns, id, head, agent);

@@ -5,11 +5,14 @@ import {
   RUN_IDS,
   type RunAction,
   type RunsCommand,
+  type SendWithWrites,
+  type TriggerAction,
 } from '#contracts';
 import { checkFence } from '../objects/apply-write';
 import { rejected } from '../rows/rejection';
 import { Rules } from '../rows/rules-row';
 import type { Steps } from '../store/steps';
+import { sendWithWrites } from './batches';
 import { answer, discard, endAll, missingRun, retry, type RunOutcome, send } from './callers';
 import { claim, EVENTS_ARE_LOST } from './claim';
 import { alignEvents } from './events';
@@ -27,14 +30,22 @@ import { ringAlarm } from './alarms';
 type Result = OperationResult | string;
 
 /** Applies a transition of runs. Their objects, queues, streams and leases change at one commit position. */
-export function* applyRuns({ ns, action, provenance }: RunsCommand, context: CommitContext): Steps<Applied> {
+export function* applyRuns(
+  { ns, provenance }: RunsCommand,
+  action: Exclude<RunAction, TriggerAction>,
+  context: CommitContext,
+): Steps<Applied> {
   const { state } = context;
   state.beginRules(Rules.runs);
   const commit = new RunsCommit(context, ns, provenance);
-  const done = perform(new Threads(commit), action);
+  const threads = new Threads(commit);
+  const done =
+    action.type === 'batch'
+      ? yield* sendWithWrites(threads, action, { ns, context })
+      : perform(threads, action);
   if ('outcome' in done) return done;
   const changes = yield* commit.finish();
-  const results = done.map((result): OperationResult => {
+  const results = [...commit.firstResults, ...done].map((result): OperationResult => {
     if (typeof result !== 'string') return result;
     const head = commit.head(RUN_IDS.run + result);
     if (!head) throw new Error('a run is missing after its commit');
@@ -43,7 +54,10 @@ export function* applyRuns({ ns, action, provenance }: RunsCommand, context: Com
   return { outcome: { kind: 'done', commitSeq: state.counters.commitSeq, results }, changes };
 }
 
-function perform(threads: Threads, action: RunAction): readonly Result[] | Applied {
+function perform(
+  threads: Threads,
+  action: Exclude<RunAction, SendWithWrites | TriggerAction>,
+): readonly Result[] | Applied {
   const { commit } = threads;
   switch (action.type) {
     case 'send':

@@ -9,6 +9,7 @@ import {
   type RetryRun,
   RUN_IDS,
   type SendRun,
+  WAKE_TAGS,
 } from '#contracts';
 import { rejected } from '../rows/rejection';
 import { discardOutcomes } from './discards';
@@ -28,7 +29,17 @@ const quoted = (name: string): string => JSON.stringify(name);
 export const missingRun = (id: string): string => `run ${quoted(id)} does not exist, or has expired`;
 
 export function send(threads: Threads, action: SendRun): RunOutcome {
-  const { id, thread, key, ifBusy, retryOf, delayMs } = action;
+  const settled = withoutNewRun(threads, action);
+  if (settled) return settled;
+  return interrupt(threads, action) ? createSent(threads, action) : undefined;
+}
+
+/**
+ * Returns the run that already has the id of a send, or the rejection of that send. Changes nothing. `added` counts the runs
+ * that its batch sends to the thread before it.
+ */
+export function withoutNewRun(threads: Threads, action: SendRun, added = 0): RunOutcome {
+  const { id, thread, ifBusy, delayMs } = action;
   const { commit } = threads;
   if (commit.head(RUN_IDS.run + id)) {
     const sent = threads.run(id);
@@ -44,20 +55,8 @@ export function send(threads: Threads, action: SendRun): RunOutcome {
       'conflict',
       `the object ${quoted(RUN_IDS.queue + thread)} is not a queue; use another thread`,
     );
-  const earlier = retryOf === undefined ? undefined : threads.run(retryOf);
-  if (retryOf !== undefined && !earlier) return rejected('not_found', missingRun(retryOf));
-  if (earlier?.isFinished === false && !(earlier.thread === thread && isStoppedWaiting(earlier)))
-    return rejected(
-      'conflict',
-      `run ${quoted(earlier.id)} is ${earlier.status}; only a finished run can be retried`,
-    );
-  const successor =
-    earlier?.hasErrorRules && earlier.isFinished ? liveSuccessorOf(commit, earlier) : undefined;
-  if (earlier && successor !== undefined)
-    return rejected(
-      'conflict',
-      `run ${quoted(earlier.id)} is being continued by ${quoted(successor)}; wait for that run, or stop it`,
-    );
+  const refusal = refusalToRepeat(threads, action);
+  if (refusal) return refusal;
 
   const { ids } = threads.queue(thread);
   const isBusy = (one: string): boolean =>
@@ -68,22 +67,51 @@ export function send(threads: Threads, action: SendRun): RunOutcome {
       'thread_busy',
       `thread ${quoted(thread)} has the unfinished run ${quoted(busy)}; wait for it, or stop it`,
     );
-  const isOpenMessage = (one: string): boolean =>
-    commit.hasErrorRules && threads.tagsOf(one)?.['message'] === 'open';
-  const remaining = ifBusy === 'interrupt' ? ids.filter(isOpenMessage) : ids;
-  if (!delayMs && remaining.length >= LIMITS.threadRuns) return fullThread(thread);
-  if (ifBusy === 'interrupt' && !endAll(threads, thread, (run) => threads.stop(run), new Set(remaining)))
-    return undefined;
+  if (ifBusy === 'reject' && added > 0)
+    return rejected('thread_busy', `the batch sends an earlier run to thread ${quoted(thread)}`);
+  const remaining = ifBusy === 'interrupt' ? openMessagesOf(threads, thread) : ids;
+  return !delayMs && remaining.length + added >= LIMITS.threadRuns ? fullThread(thread) : undefined;
+}
 
-  const repetition = earlier && { retry_of: earlier.id, once_key: earlier.onceKey };
+function refusalToRepeat(threads: Threads, { retryOf, thread }: SendRun): Applied | undefined {
+  if (retryOf === undefined) return undefined;
+  const earlier = threads.run(retryOf);
+  if (!earlier) return rejected('not_found', missingRun(retryOf));
+  if (!earlier.isFinished && !(earlier.thread === thread && isStoppedWaiting(earlier)))
+    return rejected(
+      'conflict',
+      `run ${quoted(earlier.id)} is ${earlier.status}; only a finished run can be retried`,
+    );
+  const successor =
+    earlier.hasErrorRules && earlier.isFinished ? liveSuccessorOf(threads.commit, earlier) : undefined;
+  if (successor === undefined) return undefined;
+  return rejected(
+    'conflict',
+    `run ${quoted(earlier.id)} is being continued by ${quoted(successor)}; wait for that run, or stop it`,
+  );
+}
+
+export function openMessagesOf(threads: Threads, thread: string): readonly string[] {
+  if (!threads.commit.hasErrorRules) return [];
+  return threads.queue(thread).ids.filter((id) => threads.tagsOf(id)?.[WAKE_TAGS.message] === 'open');
+}
+
+/** Stops the runs that a send interrupts. Returns `false` if some remain. */
+export function interrupt(threads: Threads, { ifBusy, thread }: SendRun): boolean {
+  if (ifBusy !== 'interrupt') return true;
+  return endAll(threads, thread, (run) => threads.stop(run), new Set(openMessagesOf(threads, thread)));
+}
+
+export function createSent(threads: Threads, action: SendRun): StoredRun {
+  const { id, thread, key, ifBusy, retryOf, delayMs } = action;
+  const { commit } = threads;
+  const earlier = retryOf === undefined ? undefined : threads.run(retryOf);
   const fields = {
-    ...{
-      thread,
-      key,
-      retention_seconds: action.retentionSeconds,
-      trace: commit.provenance?.trace,
-      ...repetition,
-    },
+    thread,
+    key,
+    retention_seconds: action.retentionSeconds,
+    trace: commit.provenance?.trace,
+    ...(earlier && { retry_of: earlier.id, once_key: earlier.onceKey }),
     start_at: delayMs ? timeText(commit.tsMs + delayMs) : undefined,
     ...(ifBusy === 'join' && { message: true, topic: action.topic, by: commit.provenance?.by }),
   };

@@ -29,7 +29,7 @@ export function claim(threads: Threads, action: ClaimRuns): readonly Started[] {
     const run = isFree(threads, thread, candidate)
       ? startFirst(threads, thread, action, limit, suspects)
       : undefined;
-    if (run) started.push({ id: run.id, lease: threads.hold(thread, action.owner, action.ttlMs) });
+    if (run) started.push({ id: run.id, lease: threads.hold(run, action.owner, action.ttlMs) });
   }
   return started;
 }

@@ -1,6 +1,6 @@
 // Compares the filters of deletions, erasures and claims with the objects of runs.
 import { compareBytes, encodeUtf8, prefixEnd } from '#codec';
-import { RUN_IDS, RUN_STATUSES, RUN_TYPES } from '#contracts';
+import { RUN_IDS, RUN_STATUSES, RUN_TYPES, WAKE_TAG_PREFIX } from '#contracts';
 import { type ObjectConditions, ObjectFilter } from '../planner/object-filter';
 
 type Filter = ObjectConditions & { readonly where?: readonly unknown[] };
@@ -22,7 +22,7 @@ export function mayMatchRuns(filter: Filter): boolean {
 
 function isTagOfRuns(name: string, value: string): boolean {
   if (name === 'status') return RUN_STATUSES.some((one) => one === value);
-  if (name === 'message') return value === 'open' || value === 'taken';
+  if (name.startsWith(WAKE_TAG_PREFIX)) return true;
   if (name === 'state') return value === 'ready' || value === 'waiting';
   return [
     'thread',
@@ -36,9 +36,6 @@ function isTagOfRuns(name: string, value: string): boolean {
     'idle_token',
     'kept',
     'successor',
-    'taken_by',
-    'topic',
-    'trigger',
   ].includes(name);
 }
 

@@ -8,6 +8,7 @@ import { nameOfNumber } from '../rows/namespaces';
 import { readOwnership } from '../rows/ownerships';
 import { readRules, Rules } from '../rows/rules-row';
 import { isIdOfRun } from '../rows/run-index';
+import { TRIGGER_PREFIX } from '../rows/trigger-index';
 import { ExpiryKind, NO_VALUE, Table } from '../store/format';
 import { expiryKey, headKey, keyAfter, tableRange } from '../store/keys';
 import type { StateReader } from '../store/state-reader';
@@ -16,6 +17,8 @@ const PROGRESS_KEY = Uint8Array.of(Table.runBackfill);
 const HEADS = tableRange(Table.heads);
 const ID_START = 5;
 const PREFIXES = [RUN_IDS.queue, RUN_IDS.run].map((prefix) => encodeUtf8(prefix));
+/** A new group can receive a namespace with triggers before it has any rules. */
+const PREFIXES_WITH_TRIGGERS = [...PREFIXES, TRIGGER_PREFIX];
 /** The rows that one command visits, and the bytes of the runs among them. */
 const STEP_ROWS = 256;
 const STEP_BYTES = 4_194_304;
@@ -53,7 +56,7 @@ function indexFrom(state: BatchState, first: Uint8Array): Uint8Array | undefined
     const [found] = state.rows.scan({ gte: from, lt: HEADS.lt, limit: 1 });
     if (!found) return undefined;
     const [key, row] = found;
-    from = nextKeyOfRuns(key);
+    from = nextKeyOfRuns(key, state.rulesVersion >= Rules.runErrors ? PREFIXES_WITH_TRIGGERS : PREFIXES);
     if (from !== key) continue;
     bytes += index(state, key, new HeadRow(row));
     from = keyAfter(key, NO_VALUE);
@@ -61,10 +64,10 @@ function indexFrom(state: BatchState, first: Uint8Array): Uint8Array | undefined
   return from;
 }
 
-/** Returns the key itself if it is that of a queue or a run, and otherwise the next one that can be. */
-function nextKeyOfRuns(key: Uint8Array): Uint8Array {
+/** Returns the key itself if its id has one of the prefixes, and otherwise the next one that can. */
+function nextKeyOfRuns(key: Uint8Array, prefixes: readonly Uint8Array[]): Uint8Array {
   const ns = new ByteReader(key, 1).u32();
-  for (const prefix of PREFIXES) {
+  for (const prefix of prefixes) {
     const start = headKey(ns, prefix, 0, prefix.length);
     if (compareBytes(key, start) < 0) return start;
     if (compareBytes(key, prefixEnd(start)) < 0) return key;

@@ -1,7 +1,7 @@
 // A message is a queued run that an earlier run of its thread may take; see docs/adr/0285-messages-and-triggers.md.
 // `receive` has two steps: a sleep that a message ends, and a take. Only the take changes a message.
 import { utf8Length } from '#codec';
-import { LIMITS, type Tags, type Take } from '#contracts';
+import { LIMITS, type Tags, type Take, WAKE_TAGS } from '#contracts';
 import { jsonOfFields } from '../json/json-members';
 import { closeEvents } from './events';
 import { storedTake, storeOutcome, storeTake } from './results';
@@ -30,8 +30,9 @@ function* openMessages(
 ): Generator<{ readonly id: string; readonly topic: string | undefined }> {
   for (const id of ids) {
     threads.commit.state.spend(CANDIDATE_BYTES);
-    const { message, thread, agent, topic } = threads.tagsOf(id) ?? {};
-    if (message === 'open' && thread === taker.thread && agent === taker.name('agent')) yield { id, topic };
+    const tags = threads.tagsOf(id) ?? {};
+    const isForTaker = tags['thread'] === taker.thread && tags['agent'] === taker.name('agent');
+    if (isForTaker && tags[WAKE_TAGS.message] === 'open') yield { id, topic: tags[WAKE_TAGS.topic] };
   }
 }
 

@@ -2,6 +2,8 @@ import { decodeUtf8, encodeCommand, encodeUtf8, viewCommand, type WriteView } fr
 import type {
   ChangeBatch,
   CommitSeq,
+  Operation,
+  OperationResult,
   Provenance,
   PutOperation,
   StreamAppend,
@@ -33,7 +35,7 @@ const UNBUDGETED_BYTES = 4_194_304;
 /** The orders of one commit. */
 export const ORDERS = 4_096;
 
-export type CommitContext = Omit<WriteContext, 'amendRun'>;
+export type CommitContext = Pick<WriteContext, 'state' | 'builder' | 'tsMs'>;
 
 /** The command after which runs are repaired. */
 export type Cause = Partial<Pick<WriteView, 'ns' | 'provenance' | 'merge'>>;
@@ -51,13 +53,17 @@ export class RunsCommit {
   readonly seq: CommitSeq;
   private readonly objects = new Map<string, Put | 'delete'>();
   private readonly streams = new Map<string, StreamAppend | undefined>();
+  /** The results of the operations of {@link beginWith}, once the commit is finished. */
+  firstResults: readonly OperationResult[] = [];
+  private firstOperations: readonly Operation[] = [];
+  private trigger: string | undefined;
   private createdStreams = 0;
   private readBytes = 0;
   private orders = 0;
 
   constructor(
     private readonly context: CommitContext,
-    private readonly name: string,
+    readonly name: string,
     readonly provenance: Provenance | undefined,
   ) {
     this.state = context.state;
@@ -140,6 +146,12 @@ export class RunsCommit {
     return json;
   }
 
+  /** Adds the checked operations of a client, and the trigger whose run has requested them. */
+  beginWith(operations: readonly Operation[], trigger: string | undefined): void {
+    this.firstOperations = operations;
+    this.trigger = trigger;
+  }
+
   /** Only the last put of an object is built. */
   put(id: string, put: Put): void {
     if (!this.objects.has(id)) this.state.budget.spend(PUT_BYTES);
@@ -203,27 +215,28 @@ export class RunsCommit {
   }
 
   *finish(): Steps<readonly ChangeBatch[]> {
-    const { state, name: ns, tsMs, provenance, streams } = this;
+    const { state, name: ns, tsMs, provenance, streams, firstOperations, trigger } = this;
     let objects: ChangeBatch | undefined;
-    if (this.objects.size > 0) {
-      const operations = Array.from(this.objects, ([id, put]) =>
+    if (this.objects.size + firstOperations.length > 0) {
+      const own = Array.from(this.objects, ([id, put]) =>
         put === 'delete' ? ({ op: 'delete', id } as const) : put(),
       );
       const write = {
         kind: 'write',
         ns,
-        operations,
+        operations: [...firstOperations, ...own],
         provenance,
         withCreatedAt: true,
         countsHistory: true,
       } as const;
       const view = viewCommand(encodeCommand(write, tsMs)) as WriteView;
       const directChanges = state.touchedRuns.length;
-      const { outcome, changes } = yield* applyWrite(view, this.context);
+      const { outcome, changes } = yield* applyWrite(view, { trigger, ...this.context });
       // These changes keep the invariant of runs, so they need no repair. But a new run can replace an expired one.
       for (const touched of state.touchedRuns.splice(directChanges))
         if (this.hasExpiredWithResults(touched.previous)) state.touchedRuns.push(touched);
       if (outcome.kind === 'rejected') throw new Error(`a write of runs was rejected: ${outcome.code}`);
+      this.firstResults = outcome.results.slice(0, firstOperations.length);
       [objects] = changes;
     }
     const namespace = state.namespace(ns);

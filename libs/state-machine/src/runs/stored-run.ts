@@ -11,6 +11,7 @@ import {
   type RunStatus,
   type Tags,
   UNFINISHED_STATUSES,
+  WAKE_TAGS,
   wakingAgent,
 } from '#contracts';
 import { memberAt } from '../json/json-spans';
@@ -77,6 +78,11 @@ export interface QuestionTimeout {
   readonly ms: number;
 }
 
+/** The field `trigger` of a run. */
+export type StoredFiring = Readonly<
+  Partial<Record<'id' | 'due_at' | 'missed' | 'object_id' | 'commit_seq', unknown>>
+>;
+
 /** The fields that transitions set, with their stored names. */
 export interface RunChanges {
   readonly status?: RunStatus;
@@ -124,6 +130,7 @@ export interface RunChanges {
   readonly discarded?: DiscardPlan;
   readonly taken_by?: string;
   readonly wakes?: true;
+  readonly trigger?: StoredFiring;
   readonly start_at?: Time;
   readonly wake_at?: Time;
   readonly retry_at?: Time;
@@ -135,7 +142,8 @@ export interface RunChanges {
 type Time = string | null;
 type TimeField = keyof RunChanges & `${string}_at`;
 /** The fields that are set once, when a run is created. */
-type FixedField = 'agent' | 'parent_name' | 'round' | 'depth' | 'timeout_ms' | 'trace' | 'topic' | 'by';
+type FixedField =
+  'agent' | 'parent_name' | 'round' | 'depth' | 'timeout_ms' | 'trace' | 'topic' | 'by' | 'firing';
 
 export const timeText = (ms: number): string => new Date(Math.min(ms, LAST_MS)).toISOString();
 export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;
@@ -410,17 +418,24 @@ export class StoredRun {
     return RUN_IDS.events + this.key;
   }
 
-  /** It is a message in the queue of its thread, and no worker has started it. */
+  /** No worker has started it, or a run that it continues. */
+  get isUnstarted(): boolean {
+    return this.status === 'queued' && this.count('attempts') === 0 && !this.fields.has('continues');
+  }
+
+  /** It is a message in the queue of its thread that another run can take. */
   get isOpenMessage(): boolean {
-    const isMessage = this.hasErrorRules && this.value('message') === true;
-    const isUnstarted =
-      this.status === 'queued' && this.count('attempts') === 0 && !this.fields.has('continues');
-    return isMessage && isUnstarted && !this.isDelayed;
+    return this.hasErrorRules && this.value('message') === true && this.isUnstarted && !this.isDelayed;
+  }
+
+  /** The firing that has sent it, with the later ones that have joined it. */
+  get firing(): StoredFiring {
+    return Object(this.value('trigger')) as StoredFiring;
   }
 
   /** The id of the trigger that has sent it, or the run at the top of its tree. */
   get triggerId(): string | undefined {
-    const { id = this.value('root_trigger') } = Object(this.value('trigger')) as { readonly id?: unknown };
+    const { id = this.value('root_trigger') } = this.firing;
     return this.hasErrorRules && isRunName(id) ? id : undefined;
   }
 
@@ -519,11 +534,14 @@ export class StoredRun {
     const { triggerId } = this;
     const topic = this.name('topic');
     const takenBy = this.name('taken_by');
+    const firing = this.name('firing');
     return {
-      ...(this.isOpenMessage && { message: 'open' }),
-      ...(takenBy !== undefined && { message: 'taken', taken_by: takenBy }),
-      ...(topic !== undefined && { topic }),
-      ...(triggerId !== undefined && { trigger: triggerId }),
+      ...(this.isOpenMessage && { [WAKE_TAGS.message]: 'open' }),
+      ...(takenBy !== undefined && { [WAKE_TAGS.message]: 'taken', [WAKE_TAGS.takenBy]: takenBy }),
+      ...(topic !== undefined && { [WAKE_TAGS.topic]: topic }),
+      ...(triggerId !== undefined && { [WAKE_TAGS.trigger]: triggerId }),
+      ...(firing !== undefined && this.isUnstarted && { [WAKE_TAGS.firing]: firing }),
+      ...(triggerId !== undefined && 'object_id' in this.firing && { [WAKE_TAGS.fromChange]: 'true' }),
     };
   }
 

@@ -253,9 +253,14 @@ export class Threads {
     return heldLease(state.rows, ns, leaseKeyOf(thread), tsMs);
   }
 
-  hold(thread: string, owner: string, ttlMs: number): Lease {
+  hold({ thread, triggerId: trigger }: StoredRun, owner: string, ttlMs: number): Lease {
     const { state, ns, seq, tsMs } = this.commit;
-    return holdLease(state, ns, leaseKeyOf(thread), { owner, token: seq, expiresAtMs: tsMs + ttlMs });
+    return holdLease(state, ns, leaseKeyOf(thread), {
+      owner,
+      token: seq,
+      expiresAtMs: tsMs + ttlMs,
+      trigger,
+    });
   }
 
   release(thread: string): void {

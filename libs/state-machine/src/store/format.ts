@@ -24,6 +24,8 @@ export const Table = {
   runTimes: 0x26,
   runCounts: 0x27,
   runBackfill: 0x28,
+  triggers: 0x29,
+  triggerCounts: 0x2a,
   leases: 0x30,
   idempotencyRecords: 0x31,
   recordOrder: 0x32,

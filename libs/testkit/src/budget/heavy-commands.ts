@@ -26,6 +26,13 @@ import { claimRuns, reportRuns, sendRun, startRun } from './run-requests';
 import { rewind } from './rewind-commands';
 import { discardWideParent, retryWideParent, RETRY_USES } from './heavy-retries';
 import { endPermitOfIdleRuns, STAY_USES } from './heavy-stays';
+import {
+  deleteLargeTrigger,
+  fireLargeTrigger,
+  putLargeTrigger,
+  sendWithWrites,
+  takeMessages,
+} from './heavy-wakes';
 
 export type Use = (group: MeteredGroup, crowded: CrowdedState) => void;
 type Uses = Readonly<Record<string, Use>>;
@@ -60,11 +67,15 @@ const RUN_USES: Readonly<Record<RunAction['type'], Use>> = {
   permit: (group) => void group.runs(RUNS_NS, { type: 'permit', permit: 'unused', ttlMs: 1_000 }),
   end_permit: endPermitOfIdleRuns,
   align: (group) => align(group, RUNS_NS),
+  batch: sendWithWrites,
+  put_trigger: (group) => void putLargeTrigger(group, 'large'),
+  delete_trigger: deleteLargeTrigger,
+  fire: fireLargeTrigger,
 };
 
 /** A new kind of command doesn't compile without a row. */
 export const HEAVY_USES: Readonly<Record<Command['kind'], Uses>> = {
-  runs: { ...RUN_USES, ...STAY_USES, ...RETRY_USES },
+  runs: { ...RUN_USES, ...STAY_USES, ...RETRY_USES, 'takes messages': takeMessages },
   write: {
     'deletes queues': (group) => write(group, ['long', 'lead-widest', 'journal'].map(deletionOfQueue)),
     'finishes parents': (group) => {

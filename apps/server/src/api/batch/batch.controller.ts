@@ -9,7 +9,8 @@ import { Field, listOf } from '../requests/fields';
 import { FENCE_HEADERS, IDEMPOTENCY_HEADERS, NoParameters, WRITE_ERRORS } from '../requests/parameters';
 import { sendBatch, sendJson } from '../responses/responses';
 import { EngineWrites } from '../writes/engine-writes';
-import { OPS, readBatch } from './read-batch';
+import { writeWithSends } from './batch-sends';
+import { isOfObject, OPS, readBatch } from './read-batch';
 
 /** RFC 7240, section 4.2. */
 const PREFERS_MINIMAL = /(?:^|,)[ \t]*return="?minimal"?[ \t]*(?:[,;]|$)/i;
@@ -19,7 +20,8 @@ class BatchDto {
     type: 'array',
     description:
       'Each id may occur once. put: the fields of a put request. patch: a merge patch (object) or a JSON Patch (list) in ' +
-      '`patch`. check: requires the object to exist unless a condition says otherwise. `if_match` is a commit_seq, `if_none_match` is true.',
+      '`patch`. check: requires the object to exist unless a condition says otherwise. `if_match` is a commit_seq, `if_none_match` is true. ' +
+      'send: the fields of a request that sends a run.',
     items: {
       type: 'object',
       required: ['op'],
@@ -48,7 +50,7 @@ class BatchView {
     type: 'array',
     required: false,
     description:
-      'One result per operation, in order: the object, or its id with deleted or checked. Omitted with Prefer: return=minimal',
+      'One result per operation, in order: the object, its id with deleted or checked, or the run. Omitted with Prefer: return=minimal',
     items: {
       oneOf: [
         { $ref: getSchemaPath(WrittenView) },
@@ -85,14 +87,16 @@ export class BatchController {
       ...IDEMPOTENCY_HEADERS,
       { name: 'Prefer', description: 'return=minimal: omit the results', example: 'return=minimal' },
     ],
-    errors: [...WRITE_ERRORS, 'not_found', 'conflict'],
+    errors: [...WRITE_ERRORS, 'not_found', 'conflict', 'thread_busy'],
   })
   async batch(request: ApiRequest<BatchDto>, reply: ApiReply): Promise<void> {
     const { access, body, headers } = request;
     const reason = 'does not apply to a batch; set if_match or if_none_match in each operation instead';
     refuseConditions(headers, ['if-match', 'if-none-match'], reason);
     const operations = readBatch(body.ops, access.bodyLimitBytes);
-    const done = await this.writes.write(request, reply, operations);
+    const done = operations.every(isOfObject)
+      ? await this.writes.write(request, reply, operations)
+      : await writeWithSends(this.writes, request, reply, operations);
     if (PREFERS_MINIMAL.test(String(headers['prefer'])))
       sendJson(reply, done.commitSeq, `{"commit_seq":${done.commitSeq}}`);
     else sendBatch(reply, operations, done);

@@ -1,13 +1,14 @@
 import { IntersectionType } from '@nestjs/swagger';
-import { commitSeq, type Operation, type Preconditions } from '#contracts';
+import { commitSeq, type Operation, type Preconditions, RUN_IDS, type SendRun } from '#contracts';
 import { invalidField } from '../../http/errors';
 import { idError } from '../../http/identifiers';
 import { validatorOf } from '../../pipeline';
 import { PutObjectDto } from '../objects/objects.dto';
 import { putOf, readPatch } from '../objects/read-object';
 import { ANY_VALUE, Field, NULL_CONDITION, OptionalField } from '../requests/fields';
+import { sendOf, SendRunDto } from '../runs/runs.dto';
 
-export const OPS = ['put', 'patch', 'delete', 'check'];
+export const OPS = ['put', 'patch', 'delete', 'check', 'send'];
 const ETAG = /^(?:W\/)?"?(\d{1,16})"?$/;
 
 class ConditionsDto {
@@ -36,21 +37,32 @@ class PatchDto extends TargetDto {
   patch!: unknown;
 }
 
+class SendDto extends SendRunDto {
+  @Field(ANY_VALUE)
+  op!: 'send';
+}
+
+export type BatchOperation = Operation | ({ readonly op: 'send' } & SendRun);
+
+export const isOfObject = (operation: BatchOperation): operation is Operation => operation.op !== 'send';
+
 /** Parses the operations of a batch. Errors name the JSON path, for instance `ops[3].id`. */
-export function readBatch(ops: readonly unknown[], limitBytes: number): readonly Operation[] {
+export function readBatch(ops: readonly unknown[], limitBytes: number): readonly BatchOperation[] {
   const ids = new Map<string, number>();
   return ops.map((op, at) => {
     const operation = readOperation(op, `ops[${at}]`, limitBytes);
-    const same = operation.id === '' ? undefined : ids.get(operation.id);
+    const id = isOfObject(operation) ? operation.id : RUN_IDS.run + operation.id;
+    const same = id === '' ? undefined : ids.get(id);
     if (same !== undefined) throw invalidField(`ops[${at}].id`, `duplicates the id of ops[${same}]`);
-    ids.set(operation.id, at);
+    ids.set(id, at);
     return operation;
   });
 }
 
 /** A put without an id gets an empty one. */
-function readOperation(given: unknown, path: string, limitBytes: number): Operation {
+function readOperation(given: unknown, path: string, limitBytes: number): BatchOperation {
   const op = (given as { readonly op?: unknown } | null)?.op;
+  if (op === 'send') return { op, ...sendOf(validatorOf(SendDto).read(given, path), `${path}.`) };
   if (op === 'put') {
     const put = validatorOf(PutDto).read(given, path);
     return putOf(put, put.id ?? '', conditionsOf(put, path));

@@ -84,6 +84,9 @@ export class ObjectView {
   @ApiPropertyOptional({ description: 'The traceparent header of the write' })
   trace?: string;
 
+  @ApiPropertyOptional({ description: 'The trigger whose run has written this version with its lease' })
+  trigger?: string;
+
   @ApiProperty({ format: 'date-time', example: '2026-11-23T09:00:00.000Z' })
   ts!: string;
 }

@@ -41,12 +41,12 @@ export function sendDeleted(reply: ApiReply, position: CommitSeq): void {
 
 type Done = Pick<Extract<CommandOutcome, { kind: 'done' }>, 'commitSeq' | 'results'>;
 
-export function sendBatch(reply: ApiReply, operations: readonly Operation[], done: Done): void {
+export function sendBatch(reply: ApiReply, operations: readonly Pick<Operation, 'id'>[], done: Done): void {
   sendJson(reply, done.commitSeq, batchJson(operations, done));
 }
 
 /** Joins the result of each operation of a batch: objects as their stored bytes, the others as small JSON objects. */
-function batchJson(operations: readonly Operation[], { commitSeq, results }: Done): Buffer {
+function batchJson(operations: readonly Pick<Operation, 'id'>[], { commitSeq, results }: Done): Buffer {
   const parts: Uint8Array[] = [Buffer.from(`{"commit_seq":${commitSeq},"results":[`)];
   results.forEach((result, index) => {
     if (index > 0) parts.push(COMMA);

@@ -10,6 +10,7 @@ import {
   RUN_TYPES,
   type RunFilter,
   StateError,
+  WAKE_TAGS,
 } from '#contracts';
 import type { Engine } from '#replication';
 import { StoredRun } from '#state-machine';
@@ -86,9 +87,9 @@ export class RunListsController {
       ...(status && { status }),
       ...(agent && { agent }),
       ...(parent && { parent }),
-      ...(query.taken_by && { taken_by: query.taken_by }),
-      ...(query.taken && { message: 'taken' }),
-      ...(query.trigger && { trigger: query.trigger }),
+      ...(query.taken_by && { [WAKE_TAGS.takenBy]: query.taken_by }),
+      ...(query.taken && { [WAKE_TAGS.message]: 'taken' }),
+      ...(query.trigger && { [WAKE_TAGS.trigger]: query.trigger }),
     };
     const { outcome, commitSeq } = await this.engine.read(
       { kind: 'query', ns: access.ns, prefix: RUN_IDS.run, type: RUN_TYPES.run, tags, order, limit, cursor },

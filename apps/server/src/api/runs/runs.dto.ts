@@ -28,7 +28,7 @@ export type Seconds = number | JsonNumber;
 
 const secondsOf = (value: unknown): unknown => (value instanceof JsonNumber ? value.double : value);
 
-function seconds(range: { readonly minimum?: number }): Rule {
+export function seconds(range: { readonly minimum?: number }): Rule {
   const { minimum = -Infinity } = range;
   const from = minimum === -Infinity ? 'up' : `from ${minimum}`;
   return rule({ type: Number, ...range, maximum: LIMITS.ttlSeconds }, (value) => {

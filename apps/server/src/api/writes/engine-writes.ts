@@ -44,9 +44,7 @@ export class EngineWrites {
   async write(request: ApiRequest, reply: ApiReply, requested: readonly Operation[]): Promise<Done> {
     const { access, headers, sharing } = request;
     const { ns } = access;
-    const named = requested.map((operation) =>
-      operation.id === '' ? { ...operation, id: this.makeId() } : operation,
-    );
+    const named = requested.map((operation) => this.withId(operation));
     const operations = grantedOperations(access, named);
     const idempotency = idempotencyOf(headers, { kind: 'write', ns, operations: requested });
     const command: WriteCommand = {
@@ -64,6 +62,10 @@ export class EngineWrites {
     markReplayed(reply, outcome);
     if (outcome.kind === 'rejected') throw rejectionOf(outcome, named, operations, ns);
     return { kind: 'done', commitSeq: outcome.commitSeq, results: visibleResults(access, outcome) };
+  }
+
+  withId(operation: Operation): Operation {
+    return operation.id === '' ? { ...operation, id: this.makeId() } : operation;
   }
 
   /** Sends any command, and throws the rejection of the state machine. Only the filter of a removal shows whether it may change runs. */

@@ -151,6 +151,8 @@ class MergePlan {
   ) {}
 
   compare({ id, before: base, after: theirs }: Difference, ours: Uint8Array): void {
+    // Each side has its own cursors.
+    if (id.startsWith(RUN_IDS.trigger)) return;
     if (id.startsWith(RUN_IDS.failure) && base.length > 0 && !hasSameContent(ours, base))
       this.runs.superseded(id);
     const expiryMs = expiryOf(theirs);

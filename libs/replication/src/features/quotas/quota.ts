@@ -1,9 +1,11 @@
 import {
   type Call,
   type CallsCommand,
+  countFirings,
   LIMITS,
   type Operation,
   RUN_IDS,
+  type RunAction,
   type RunsCommand,
   StateError,
   type StreamOperation,
@@ -19,19 +21,24 @@ export type GrowingCommand = WriteCommand | StreamsCommand | CallsCommand | Runs
 type GrowingOperation = Operation | StreamOperation | { readonly op: 'put' | 'create'; readonly id: string };
 
 export function operationsOf(command: GrowingCommand | Call): readonly GrowingOperation[] {
-  if (command.kind === 'runs') {
-    if (command.action.type !== 'send') return [];
-    const { id, thread, key } = command.action;
-    return [
-      { op: 'put', id: RUN_IDS.run + id },
-      { op: 'put', id: RUN_IDS.queue + thread },
-      { op: 'create', id: RUN_IDS.events + key },
-    ];
-  }
+  if (command.kind === 'runs') return operationsOfRuns(command.action);
   if (command.kind === 'calls') return command.calls.flatMap(operationsOf);
   if ('merge' in command && command.merge?.streams)
     return [...command.operations, ...command.merge.streams.operations];
   return command.kind === 'append' ? [command.operation] : command.operations;
+}
+
+function operationsOfRuns(action: RunAction): readonly GrowingOperation[] {
+  if (action.type === 'batch') return [...action.operations, ...action.sends.flatMap(operationsOfRuns)];
+  if (action.type === 'put_trigger') return [{ op: 'put', id: RUN_IDS.trigger + action.id }];
+  if (action.type === 'fire')
+    return action.firings.map(({ id }) => ({ op: 'put', id: RUN_IDS.trigger + id }));
+  if (action.type !== 'send') return [];
+  return [
+    { op: 'put', id: RUN_IDS.run + action.id },
+    { op: 'put', id: RUN_IDS.queue + action.thread },
+    { op: 'create', id: RUN_IDS.events + action.key },
+  ];
 }
 
 /** Returns a resource that would grow beyond its limit. A namespace above a limit may keep or reduce its usage. */
@@ -79,6 +86,11 @@ export function maxGrowth(command: GrowingCommand, commandBytes: number): Usage 
   // A successor is a copy of a stored run. It also needs a queue, and a result that names it.
   if (command.kind === 'runs' && command.action.type === 'retry')
     return { objects: 3, bytes: 2 * LIMITS.writeBytes, streams: 0 };
+  // A firing copies the input of its trigger into a run, and may need a queue.
+  if (command.kind === 'runs' && command.action.type === 'fire') {
+    const runs = countFirings(command.action);
+    return { objects: 2 * runs, bytes: runs * (LIMITS.triggerBytes + 3 * OWN_FIELDS_BYTES), streams: runs };
+  }
   const growth = { objects: 0, bytes: ESCAPED * commandBytes, streams: 0 };
   for (const operation of operationsOf(command)) {
     growth.bytes += OWN_FIELDS_BYTES;

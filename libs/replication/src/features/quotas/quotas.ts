@@ -71,7 +71,10 @@ export class Quotas {
         const quota = this.quotaOf(command.ns);
         if (quota === undefined || !growsData(command)) return undefined;
         // A run that was accepted must be able to finish, or its effects would be repeated.
-        if (command.kind === 'runs' && command.action.type !== 'send' && command.action.type !== 'retry') {
+        if (
+          command.kind === 'runs' &&
+          (command.action.type === 'claim' || command.action.type === 'report')
+        ) {
           const { ns, action } = command;
           const usage = this.usageOf(replica, ns);
           if (action.type !== 'report' || !usage || !exceedsAllowance(quota, usage)) return undefined;

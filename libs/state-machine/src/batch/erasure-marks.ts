@@ -1,5 +1,5 @@
 import { decodeUtf8, encodeUtf8 } from '#codec';
-import type { BatchState } from '../batch/batch-state';
+import type { BatchState } from './batch-state';
 import { Table } from '../store/format';
 import { joinKey, namespacePrefix, prefixRange } from '../store/keys';
 
