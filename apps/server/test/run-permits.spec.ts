@@ -173,3 +173,14 @@ it('gives a pool the place of a token that has all others', async () => {
     [{ run: { id: 'a' } }],
   ]);
 });
+
+it.each(['acquire', 'renew', 'release'])('lets no client %s the tenancy or a permit', async (action) => {
+  const lease = { key: 'agentstate.tenancy/x', owner: 'agentstate' };
+  const json = {
+    ...lease,
+    ...(action !== 'acquire' && { token: 1 }),
+    ...(action !== 'release' && { ttl: 60 }),
+  };
+  const response = await new RunsApi(test, 'own-leases').call('POST', `lease/${action}`, json);
+  expect(response.json()).toMatchObject({ status: 400, errors: [{ field: 'key' }] });
+});
