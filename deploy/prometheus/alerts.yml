@@ -353,3 +353,12 @@ groups:
           summary: Runs wait for a worker
           description: 'No worker has taken a due run for {{ $value | humanizeDuration }}.'
           runbook: docs/operations/troubleshooting.md#runs-wait-for-a-worker
+      - alert: AgentStateTriggersThrottled
+        expr: 'sum by (cluster, reason) (triggers_throttled) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Triggers are throttled
+          description: '{{ $value }} triggers send no runs; the reason is {{ $labels.reason }}.'
+          runbook: docs/operations/troubleshooting.md#a-trigger-is-throttled

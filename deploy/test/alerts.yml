@@ -121,6 +121,8 @@ tests:
       - { series: 'runs_oldest_due_seconds{cluster="bad",instance="node-2"}', values: '0x90' }
       # Workers have taken a run after a short wait, and then one whose worker had died after hours of work.
       - { series: 'runs_oldest_due_seconds{cluster="good",instance="node-1"}', values: '20x88 7200x1' }
+      - { series: 'triggers_throttled{cluster="bad",reason="rate"}', values: '0x70 1x19' }
+      - { series: 'triggers_throttled{cluster="good",reason="thread_full"}', values: '0x88 1x1' }
     promql_expr_test:
       - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
         eval_time: 90m
@@ -162,6 +164,7 @@ tests:
           - { labels: '{alertname="AgentStateCorruptionFound",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateReplicasMissing",cluster="bad"}', value: 1 }
           - { labels: '{alertname="AgentStateRunsNotTaken",cluster="bad"}', value: 1 }
+          - { labels: '{alertname="AgentStateTriggersThrottled",cluster="bad"}', value: 1 }
   - name: a region with its own Prometheus and without a leader, of a cluster without the label; then a pod disappears
     interval: 1m
     input_series:
