@@ -102,6 +102,14 @@ const WRITES: Record<string, (token: number) => readonly [Request, Request]> = {
     post('/runs/terminate', { thread: 'queued' }),
     post('/runs/terminate', { thread: 'waiting' }),
   ],
+  'PUT /triggers/{id}': () => [
+    ['PUT', '/triggers/new', { json: { every_seconds: 3_600 } }],
+    ['PUT', '/triggers/new', { json: { every_seconds: 3_601 } }],
+  ],
+  'DELETE /triggers/{id}': () => [
+    ['DELETE', '/triggers/old'],
+    ['DELETE', '/triggers/other'],
+  ],
   'POST /delete': () => [post('/delete', {}), ['DELETE', '']],
   'DELETE ': () => [['DELETE', ''], post('/delete', {})],
   'POST /erase': () => [post('/erase', { prefix: 'a' }), post('/erase', { prefix: 'b' })],
@@ -167,6 +175,7 @@ async function sendRuns(): Promise<void> {
 async function prepare(route = ''): Promise<number> {
   const token = await fill();
   if (route.includes('/runs')) await sendRuns();
+  if (route.includes('/triggers')) await send(['PUT', '/triggers/old', { json: { every_seconds: 3_600 } }]);
   await send(post('/fork', { to: `${ns}-draft` }));
   await test.send('PUT', `/v1/${ns}-draft/objects/merged`, { json: {} });
   return token;

@@ -147,6 +147,15 @@ describe('a filter', () => {
     expect(await settled()).toEqual(['runs/run/a']);
   });
 
+  it('gives its firing to a run that repeats one', async () => {
+    await putTrigger(TICKETS);
+    await put('t-1');
+    const [first] = await api.claimWakes({ wait_seconds: 20 });
+    await api.report(first!, { end: { type: 'fail', error: 'no' } });
+    await api.send('again', { retry_of: first!.run.id });
+    expect(await api.claimWakes()).toMatchObject([{ run: { id: 'again', trigger: { object_id: 't-1' } } }]);
+  });
+
   it('waits above its rate, and loses no change', async () => {
     await putTrigger({ ...TICKETS, max_runs_per_hour: 2 });
     for (const id of ['t-1', 't-2', 't-3']) await put(id);

@@ -4,7 +4,7 @@ const LOCALHOST = /^https?:\/\/(?:localhost|127\.0\.0\.1|\[::1\])(?::\d{1,5})?$/
 const PREFLIGHT_SECONDS = '600';
 const ALLOWED_METHODS = 'GET, HEAD, POST, PUT, PATCH, DELETE';
 const ALLOWED_HEADERS =
-  'authorization, content-type, if-match, if-none-match, if-resource, if-resource-encoded, if-fence, idempotency-key, prefer, last-event-id, x-request-id, x-actor, traceparent, run-listener, run-suspects, stream-ttl, stream-expires-at, stream-closed, stream-seq, stream-forked-from, stream-fork-offset, stream-fork-sub-offset, stream-if-object, stream-if-object-seq, producer-id, producer-epoch, producer-seq, mcp-protocol-version, mcp-session-id, mcp-method, mcp-name';
+  'authorization, content-type, if-match, if-none-match, if-resource, if-resource-encoded, if-fence, idempotency-key, prefer, last-event-id, x-request-id, x-actor, traceparent, run-listener, run-suspects, run-wakes, stream-ttl, stream-expires-at, stream-closed, stream-seq, stream-forked-from, stream-fork-offset, stream-fork-sub-offset, stream-if-object, stream-if-object-seq, producer-id, producer-epoch, producer-seq, mcp-protocol-version, mcp-session-id, mcp-method, mcp-name';
 const EXPOSED_HEADERS =
   'ETag, X-Commit-Seq, X-Next-Cursor, X-Total-Count, X-Request-Id, X-AgentState-Node, X-AgentState-Region, X-AgentState-Leader, X-AgentState-Leader-Instance, X-AgentState-Instance, X-AgentState-Error, X-AgentState-Calls, X-AgentState-Ignored-Parameters, Retry-After, Idempotency-Replayed, Location, Stream-Next-Offset, Stream-Cursor, Stream-Up-To-Date, Stream-Closed, Stream-TTL, Stream-Expires-At, Stream-SSE-Data-Encoding, Producer-Epoch, Producer-Seq, Producer-Expected-Seq, Producer-Received-Seq, Mcp-Session-Id';
 

@@ -16,7 +16,7 @@ import { discardOutcomes } from './discards';
 import { liveSuccessorOf, markRepeated } from './failures';
 import { hasOutcome } from './results';
 import { withAnswer } from './stays';
-import { StoredRun, timeText, untilMs } from './stored-run';
+import { type RunChanges, StoredRun, timeText, untilMs } from './stored-run';
 import { createSuccessor, hasLostResults, refusalToContinue, successorId } from './successors';
 import { isQueue, type Threads } from './threads';
 import { woken } from './waits';
@@ -112,6 +112,7 @@ export function createSent(threads: Threads, action: SendRun): StoredRun {
     retention_seconds: action.retentionSeconds,
     trace: commit.provenance?.trace,
     ...(earlier && { retry_of: earlier.id, once_key: earlier.onceKey }),
+    ...(earlier && causeOf(earlier)),
     start_at: delayMs ? timeText(commit.tsMs + delayMs) : undefined,
     ...(ifBusy === 'join' && { message: true, topic: action.topic, by: commit.provenance?.by }),
   };
@@ -119,6 +120,16 @@ export function createSent(threads: Threads, action: SendRun): StoredRun {
   markRepeated(commit, earlier);
   const { agent = earlier.name('agent'), metadataJson = earlier.fields.get('metadata') } = action;
   return threads.create(StoredRun.create(id, fields, { ...action, agent, metadataJson }));
+}
+
+/** A run that repeats a firing needs its object, and must not fire that trigger either. */
+function causeOf(earlier: StoredRun): RunChanges {
+  if (!earlier.hasErrorRules || earlier.firing.id === undefined) return {};
+  return {
+    trigger: earlier.firing,
+    later_worker: true,
+    ...('object_id' in earlier.firing && { wakes: true }),
+  };
 }
 
 /** Such a run is `running` only until its worker has ended the handler. For a caller, the stop has freed its thread. */

@@ -149,9 +149,8 @@ class Sender {
       start_at: delayMs > 0 ? timeText(commit.tsMs + delayMs) : undefined,
       trigger: cause.firing(),
       firing: subject,
-      // A worker of 0.2 would drop the tags, and its lease would not name the trigger.
-      later_worker: true,
-      wakes: objectId !== undefined || undefined,
+      // The handler of an older worker couldn't read the id of the object.
+      ...(objectId !== undefined && { later_worker: true, wakes: true }),
     };
     threads.create(StoredRun.create(id, fields, this.newRun));
     this.sent.set(subject, id);

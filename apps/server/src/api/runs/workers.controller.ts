@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from 'node:http';
 import { Controller, Inject } from '@nestjs/common';
 import { ApiProperty, ApiTags, PickType } from '@nestjs/swagger';
 import type { FastifyReply } from 'fastify';
@@ -160,7 +161,11 @@ class ClaimedRunView extends JournalView {
   @ApiProperty({ required: false, example: true, description: 'The run may have killed its last workers' })
   suspect?: true;
 
-  @ApiProperty({ required: false, example: true, description: 'All nodes support messages' })
+  @ApiProperty({
+    required: false,
+    example: true,
+    description: 'All nodes support messages, and the claim had Run-Wakes',
+  })
   can_receive?: true;
 
   @ApiProperty({ type: LeaseView, description: 'The lease of the thread' })
@@ -241,7 +246,7 @@ export class WorkersController {
       timeoutMs: millisecondsOf(body.timeout_seconds),
       listener: listenerOf(request),
       takesSuspect: takesSuspect(request),
-      supportsWakes: request.headers['run-wakes'] === '1' || undefined,
+      supportsWakes: supportsWakes(request.headers) || undefined,
       agents: body.agents ?? undefined,
       permit: access.capability?.token.permit?.name,
     };
@@ -376,7 +381,7 @@ export class WorkersController {
           { ns: run.namespace, subject: access.subject },
           { run, seq: commitSeq, lease: next.lease, tenancy: tenancyIn(results) },
           characters < LIMITS.pageBytes,
-          prefersPacked(headers),
+          headers,
         );
         characters += json.length;
         claimed.push(json);
@@ -388,8 +393,9 @@ export class WorkersController {
     caller: Caller,
     { run, seq, lease, tenancy }: Claimed,
     hasRoom: boolean,
-    mayPack: boolean,
+    headers: IncomingHttpHeaders,
   ): Promise<string> {
+    const mayPack = prefersPacked(headers);
     const restart = run.value('restart') === true;
     const later = (): string => journalJson({ next: JOURNAL_START });
     let journal = journalJson({});
@@ -402,9 +408,10 @@ export class WorkersController {
     const isListening = run.listener !== undefined && run.stay?.token === lease.token;
     const listener = isListening ? `"listener":${JSON.stringify(run.listener)},` : '';
     const suspect = run.value('suspect') === true ? '"suspect":true,' : '';
-    // The same rules have brought the tenancy and messages.
-    const fence = tenancy ? `"tenancy":${JSON.stringify(tenancy)},"can_receive":true,` : '';
-    return `{"run":${runJson(run)},${listener}${suspect}${fence}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
+    const fence = tenancy ? `"tenancy":${JSON.stringify(tenancy)},` : '';
+    // The same rules have brought the tenancy and messages. If a proxy drops the header, no worker could continue the run.
+    const receives = tenancy && supportsWakes(headers) ? '"can_receive":true,' : '';
+    return `{"run":${runJson(run)},${listener}${suspect}${fence}${receives}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
   }
 }
 
@@ -421,6 +428,8 @@ function listenerOf({ headers }: ApiRequest): string | undefined {
   if (reason !== undefined) throw invalidField(LISTENER_HEADER.name, reason);
   return listener as string | undefined;
 }
+
+const supportsWakes = (headers: IncomingHttpHeaders): boolean => headers['run-wakes'] === '1';
 
 function takesSuspect({ headers }: ApiRequest): boolean | undefined {
   const count = headers['run-suspects'];

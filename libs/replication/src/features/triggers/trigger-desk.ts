@@ -44,6 +44,7 @@ export class TriggerDesk implements StateFollower {
     private readonly onDue: () => void,
   ) {
     this.term = replica.term;
+    this.findTenants();
     this.close = replica.follow(this);
   }
 
@@ -52,7 +53,8 @@ export class TriggerDesk implements StateFollower {
   }
 
   get isDue(): boolean {
-    return this.foundThrough !== undefined || this.due.size > 0 || this.nextMs <= this.replica.time.nowMs();
+    if (this.foundThrough !== undefined || this.due.size > 0) return true;
+    return this.nextMs < Infinity && this.nextMs <= this.replica.time.nowMs();
   }
 
   /** The earliest time at which a schedule fires or a throttled trigger continues. Reads all namespaces. */
