@@ -22,6 +22,8 @@ export class Recording {
   private readonly calls = new Map<string, RecordedCall>();
   /** The required calls that this attempt has not made yet. */
   private readonly required = new Set<Entry>();
+  /** All required calls, by the keys of the errors and cancellations that they have followed. */
+  private readonly followers = new Map<string, Entry[]>();
   /** These entries came after a revoked one, so the handler may not repeat them. */
   private readonly optional = new Set<Entry>();
   private repeatedCount = 0;
@@ -47,6 +49,8 @@ export class Recording {
     }
     this.entries.push(entry);
     if (note.required) this.required.add(entry);
+    const after = note.required?.after;
+    if (after !== undefined) this.followers.set(after, [...(this.followers.get(after) ?? []), entry]);
   }
 
   of(key: string): Readonly<RecordedCall> | undefined {
@@ -76,7 +80,7 @@ export class Recording {
 
   /** Returns the calls that have followed an error or a cancellation, and that this attempt has not made yet. */
   followersOf(key: string): readonly Entry[] {
-    return [...this.required].filter(({ note }) => note.required?.after === key);
+    return (this.followers.get(key) ?? []).filter((entry) => this.required.has(entry));
   }
 
   /** Whether two calls that were open at the same time had one batch. The later one would have a note otherwise. */
