@@ -208,7 +208,8 @@ export interface WorkerRunContext<Input = unknown> extends RunContext<Input> {
    * another try of a `once` around it.
    *
    * A call that loses a `race` takes nothing, and the next call with its name and topic keeps its deadline. `Promise.race`
-   * leaves its losers open, so they take messages that the handler never reads.
+   * leaves its losers open, so they take messages that the handler never reads. So does a `once` that competes directly,
+   * because its function runs on; pass `() => run.once(…)` instead.
    *
    * @typeParam Message - The input of the messages.
    */

@@ -50,9 +50,9 @@ export class Inbox {
         const announcement = await this.waitFor(id, name, take, seconds);
         if (announcement?.messages === false) return [];
         const messages = await this.take(id, take);
-        if (messages.length > 0 || isImmediate(seconds)) return messages;
+        if (messages.length > 0 || !this.rounds.continuesAfter(round, !isImmediate(seconds))) return messages;
         // The announced messages were stopped, or another branch has taken them.
-        if (announcement) seconds = announcement.left_seconds ?? undefined;
+        if (announcement && !isImmediate(seconds)) seconds = announcement.left_seconds ?? undefined;
       } catch (error) {
         round.close();
         throw error;
@@ -67,7 +67,7 @@ export class Inbox {
     take: Take,
     seconds: number | undefined,
   ): Promise<Announcement | undefined> {
-    const { driver, journal } = this.parts;
+    const { driver, journal, output } = this.parts;
     const place = placeOf('sleep', take.name);
     const taken = journal.results.get(placeOf('messages', take.name));
     if (taken) driver.send({ type: 'outcome', place, order: taken.order });
@@ -77,11 +77,13 @@ export class Inbox {
       await driver.call({ id, kind: 'sleep', name: callName, place, lane, rule, task }, () =>
         Promise.resolve(driver.send({ type: 'finish', id, outcome: { place } })),
       );
-      return undefined;
+      if (output.reach(place)) output.passLastWait(place);
+    } else {
+      await this.waits.untilMessages(id, callName, { type: 'receive', ...take, seconds });
     }
-    await this.waits.untilMessages(id, callName, { type: 'receive', ...take, seconds });
+    // Even an immediate call can have one: in an earlier attempt, a timeout such as `due - now` was positive.
     const announcement = journal.results.get(place)?.value as Announcement | undefined;
-    // A closed round can have timed out before an immediate call has used it.
+    // The timeout of a closed round can arrive after an immediate call has used that round.
     return taken && announcement?.messages === false ? undefined : announcement;
   }
 

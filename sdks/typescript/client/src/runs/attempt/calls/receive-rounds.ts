@@ -30,6 +30,8 @@ const keyOf = ({ scope, name, topic = '' }: Series): string => `${scope}\n${name
 export class ReceiveRounds {
   private readonly lists = new Map<string, string[]>();
   private readonly cursors = new Map<string, Cursor>();
+  /** The rounds after whose empty take a call has waited again. */
+  private readonly continued: Set<string>;
   private readonly highestRounds = new Map<string, number>();
 
   constructor(
@@ -37,6 +39,7 @@ export class ReceiveRounds {
     private readonly sleeps: SleepRounds,
   ) {
     for (const note of journal.notesOf('receive')) this.add(note, note.round);
+    this.continued = new Set(journal.notesOf('empty').map(({ name }) => name));
   }
 
   begin(lane: string, series: Series): Round {
@@ -45,6 +48,15 @@ export class ReceiveRounds {
     this.cursors.set(`${lane}\n${key}`, cursor);
     const name = cursor.closed.shift() ?? this.roundAt(series, cursor.count++);
     return { name, close: () => void cursor.closed.push(name) };
+  }
+
+  /** Whether a call needs another round after an empty take. A replay repeats that, even if its time has run out since. */
+  continuesAfter({ name }: Round, hasTime: boolean): boolean {
+    if (hasTime && !this.continued.has(name)) {
+      this.continued.add(name);
+      this.journal.addNote({ type: 'empty', name });
+    }
+    return this.continued.has(name);
   }
 
   private roundAt(series: Series, index: number): string {
