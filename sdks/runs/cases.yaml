@@ -316,3 +316,59 @@
   calls:
     - { send: deep, input: [recurse: 1] }
     - { wait: deep, result: { status: failed, attempts: 1 }, message: calls itself }
+
+- name: a run takes the messages with its topic, and the others become runs
+  calls:
+    - { send: inbox, input: [ask: ok, { receive: first }, { receive: reply, topic: mail }] }
+    - { send: inbox1, input: one, if_busy: join }
+    - { send: inbox2, input: [emit: plain] }
+    - { send: inbox3, input: reply, if_busy: join, topic: mail, result: { status: queued, topic: mail } }
+    - { send: inbox4, input: { two: 2 }, if_busy: join }
+    - { send: inbox5, input: [emit: stray], if_busy: join, topic: other }
+    - { approve: inbox, result: { status: done, output: [true, [one, { two: 2 }], [reply]] } }
+    - { wait: inbox3, result: { status: done, output: null, attempts: 0, taken_by: inbox } }
+    - { events: inbox1, result: [{ type: end, data: { status: done, taken_by: inbox } }] }
+    - { wait: inbox2, result: { status: done, attempts: 1, taken_by: null } }
+    - { wait: inbox5, result: { status: done, attempts: 1, topic: other, taken_by: null } }
+
+- name: a receive waits for each round, and a replay gets the same messages
+  calls:
+    - { send: rounds, input: [loop: [2, [{ receive: next }]], ask: ok] }
+    - { until: rounds, result: { status: queued, waits_for: [{ type: message, name: next, until: null }] } }
+    - { send: rounds1, input: one, if_busy: join }
+    - { until: rounds, result: { status: queued, waits_for: [{ type: message, name: next (round 2) }] } }
+    - { replace_worker: true }
+    - { send: rounds2, input: two, if_busy: join }
+    - { approve: rounds, result: { status: done, attempts: 1, output: [[[[one]], [[two]]], true] } }
+
+- name: a receive without messages is empty, also in a replay that has some
+  calls:
+    - send: silence
+      input: [{ receive: now, timeout_seconds: 0 }, { receive: soon, timeout_seconds: 0.05 }, ask: ok]
+    - { wait: silence, result: { status: waiting } }
+    - { send: silence1, input: [], if_busy: join }
+    - { replace_worker: true }
+    - { approve: silence, result: { status: done, output: [[], [], true] } }
+    - { wait: silence1, result: { status: done, attempts: 1, taken_by: null } }
+
+- name: a failed attempt keeps its messages for the next one
+  calls:
+    - { send: keeper, input: [{ receive: first }, fail: 1, { receive: first, timeout_seconds: 0 }] }
+    - { send: keeper1, input: one, if_busy: join }
+    - { wait: keeper, result: { status: done, attempts: 2, output: [[one], []] } }
+
+- name: a receive that has lost a race takes nothing
+  calls:
+    - { send: loser, input: [race: [[nap: [patience, 0.05]], [{ receive: late }], closing], ask: ok] }
+    - { wait: loser, result: { status: waiting, waits_for: [{ type: question }] } }
+    - { send: loser1, input: [], if_busy: join }
+    - { approve: loser, result: { status: done, output: [[], true] } }
+    - { wait: loser1, result: { status: done, attempts: 1, taken_by: null } }
+
+- name: a stopped message is not taken
+  calls:
+    - { send: picky, input: [ask: ok, { receive: first }] }
+    - { send: picky1, input: withdrawn, if_busy: join }
+    - { send: picky2, input: kept, if_busy: join }
+    - { stop: picky1, result: { status: stopped } }
+    - { approve: picky, result: { status: done, output: [true, [kept]] } }
