@@ -298,6 +298,14 @@ it('repeats the outcomes of its waits in a replay whose deadlines have passed', 
   expect(run).toMatchObject({ output: [['b'], []], left: ['c'] });
 });
 
+it('replays a handler that has returned during its take', async () => {
+  let overtake: ((value: string) => void) | undefined;
+  const fetch = aroundFirstTake((send) => (overtake?.('too late'), send()));
+  const handler: Handler = ({ receive }) =>
+    Promise.race([receive('news').then(inputsOf), new Promise((resolve) => (overtake = resolve))]);
+  expect(await served(handler, { early: [['a']], fetch })).toMatchObject({ output: ['a'], attempts: 1 });
+});
+
 it('keeps its messages in a retry from an earlier step', async () => {
   const handler: Handler = async ({ once, receive, id }) => {
     await once('plan', () => 1);

@@ -59,9 +59,10 @@ export class Driver {
   adapter: RunAdapter = {};
   /** A framework continues from a stored step. */
   isResumed = false;
+  /** The number of the last call, block or take. */
+  lastId = 0;
   private machine: ReplayMachine | undefined;
   private startMs = 0;
-  private lastId = 0;
   private batch = 0;
   private isBatchOpen = false;
   private readonly pending = new Map<number, Pending>();

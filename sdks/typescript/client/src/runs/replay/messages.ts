@@ -101,7 +101,10 @@ export type ReplayEvent =
     }
   /** With `isLoser`, `race` has closed the wait. */
   | { readonly type: 'cancel'; readonly id: number; readonly isLoser?: boolean }
-  /** A replayed error can't be rebuilt, and its function may be called again. Or a new effect needs a slower replay first. */
+  /**
+   * A replayed error can't be rebuilt, and its function may be called again. Or a new effect needs a slower replay first, or
+   * the handler has returned during a take.
+   */
   | { readonly type: 'repeat'; readonly id: number }
   /** The responses to `settle`, `wake` and `timer`. */
   | { readonly type: 'settled' | 'awake' | 'timer' }

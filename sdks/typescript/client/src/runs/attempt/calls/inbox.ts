@@ -88,24 +88,21 @@ export class Inbox {
   }
 
   private async take(id: number, take: Take): Promise<RunMessage[]> {
-    const { driver, journal, reports, warn } = this.parts;
+    const { driver, journal, reports } = this.parts;
     const place = placeOf('messages', take.name);
     journal.reach(place, driver.scopes.effects);
     const stored = journal.results.get(place);
     if (stored) return reports.asStored(stored.value as RunMessage[]);
-    const messages = await driver.take(id, () => this.request(take));
+    const messages = await driver.take(id, () => this.request(id, take));
     // The handler of a stopped run can still save the messages that it has taken.
     if (messages.length === 0) driver.throwIfInterrupted();
-    else if (this.hasReturned())
-      warn(
-        `the handler has returned while receive(${JSON.stringify(take.name)}) took ${messages.length} of its messages; await that call, or close it with race`,
-      );
     // The handler gets a copy, because another try of its step needs the same value.
     return reports.asStored(messages);
   }
 
-  private async request(take: Take): Promise<RunMessage[]> {
-    const { journal, reports } = this.parts;
+  private async request(id: number, take: Take): Promise<RunMessage[]> {
+    const { driver, journal, reports } = this.parts;
+    const { lastId } = driver;
     const [, messages] = await Promise.all([journal.save(), reports.takeMessages(take)]);
     journal.results.set(placeOf('messages', take.name), {
       name: take.name,
@@ -113,6 +110,16 @@ export class Inbox {
       value: messages,
     });
     journal.noteNews();
+    if (messages.length > 0 && this.hasReturned()) this.onOvertaken(id, take, driver.lastId > lastId);
     return messages;
+  }
+
+  /** The handler has returned during a take. A replay gets the messages at once, but that could change its later calls. */
+  private onOvertaken(id: number, { name }: Take, hasCalledSince: boolean): void {
+    const { driver, warn } = this.parts;
+    if (!hasCalledSince) return driver.send({ type: 'repeat', id });
+    warn(
+      `the handler has returned without the messages that receive(${JSON.stringify(name)}) has taken; await that call, or close it with race`,
+    );
   }
 }
