@@ -1,12 +1,17 @@
 """Finds the items of the store that match a namespace prefix and a filter: in an order, or nearest to a vector."""
 
+import copy
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple
 
 from agentstate import (
     ApiError,
+    Fence,
+    FenceStaleError,
     InvalidRequestError,
+    LeaseLostError,
     PayloadTooLargeError,
     SearchHit,
     StoredObject,
@@ -34,50 +39,85 @@ class Hit(NamedTuple):
     score: float | None = None
 
 
+@dataclass
+class _Settings:
+    """The state of a namespace's search settings, which all fenced copies of an index share."""
+
+    are_missing: bool = False
+    are_forbidden: bool = False
+
+
 class VectorIndex:
     """The server's index of the embeddings."""
 
     def __init__(self, connection: Connection, dimensions: int) -> None:
         self._connection = connection
         self._dimensions = dimensions
-        self._options: dict[str, Any] = {"consistency": "linearizable"}
+        self._settings = _Settings()
         self._encoder = VectorEncoder(self._probe)
+        self._lease: Fence | None = None
+
+    def fenced_by(self, lease: Fence) -> "VectorIndex":
+        """Returns a copy that stores settings only while this lease is held."""
+        index = copy.copy(self)
+        index._lease = lease
+        return index
 
     async def encode(self, vectors: Sequence[list[float]]) -> list[list[float] | str]:
-        """Returns the vectors in the smallest form that the cluster can search."""
-        return [await self._encoder.encode(one) if self._dimensions else one for one in vectors]
+        """Returns the vectors in the smallest form that the cluster can search.
+
+        Also prepares the index, so that it grows with the items instead of delaying the first search.
+        """
+        encoded = [await self._encoder.encode(one) if self._dimensions else one for one in vectors]
+        if vectors and self._settings.are_missing:
+            with suppress(ApiError):
+                await self.setup()
+        return encoded
 
     async def _probe(self, vector: str) -> None:
-        """Also prepares the index, so that it grows with the items instead of delaying the first search."""
         try:
             # No id has this prefix, so the search needs no index.
-            await result(self._connection.namespace.search(vector=vector, filter={"prefix": "-"}, **self._options))
+            await self._send({"vector": vector, "filter": {"prefix": "-"}}, self._settings.are_forbidden)
         except InvalidRequestError as error:
             if "no vector" not in str(error):
                 raise
-            with suppress(ApiError):
-                await self.setup()
+            self._settings.are_missing = True
 
     async def setup(self) -> None:
         """Stores the vector field in the settings of the namespace. Without that right, each search names it."""
+        namespace = self._connection.namespace
         vector: Any = {**_VECTOR_FIELD, "dimensions": self._dimensions}
         try:
-            await result(self._connection.client.configure_search(self._connection.namespace.name, vector=vector))
+            if self._lease:
+                # Settings take no fence, and would bring back a removed tenant.
+                check = {"op": "check", "id": "-", "if_none_match": "*"}
+                await result(namespace.fenced_by(self._lease).batch([check]))
+            self._settings.are_missing = False
+            await result(self._connection.client.configure_search(namespace.name, vector=vector))
         except ApiError as error:
             # 404 means that only another port serves the requests of operators.
             if error.status not in (403, 404):
                 raise
-            self._options = {**self._options, "vector_field": _VECTOR_FIELD}
+            self._settings.are_missing = False
+            self._settings.are_forbidden = True
 
     async def search(self, vector: list[float], **query: Any) -> Sequence[SearchHit]:
         [query["vector"]] = await self.encode([vector])
         try:
-            return await result(self._connection.namespace.search(**query, **self._options))
+            return await self._send(query, self._settings.are_forbidden)
         except InvalidRequestError as error:
             if "no vector" not in str(error):
                 raise
-        await self.setup()
-        return await result(self._connection.namespace.search(**query, **self._options))
+        try:
+            await self.setup()
+        except (FenceStaleError, LeaseLostError):
+            # A fence refuses no read.
+            return await self._send(query, names_field=True)
+        return await self._send(query, self._settings.are_forbidden)
+
+    async def _send(self, query: Mapping[str, Any], names_field: bool) -> Sequence[SearchHit]:
+        options: Any = {**query, "vector_field": _VECTOR_FIELD} if names_field else query
+        return await result(self._connection.namespace.search(**options, consistency="linearizable"))
 
 
 class Search:

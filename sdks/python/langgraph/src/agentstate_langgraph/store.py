@@ -88,7 +88,7 @@ class AgentStateStore(Openable, ScopedStore, BaseStore):
             return _Tenant(connection, Items(connection, None), vectors, {})
 
         def fenced(tenant: _Tenant, lease: Fence) -> _Tenant:
-            return tenant._replace(items=Items(tenant.connection, lease))
+            return tenant._replace(items=Items(tenant.connection, lease), vectors=tenant.vectors.fenced_by(lease))
 
         self._tenants: NamespaceScope[_Tenant] = NamespaceScope(
             namespace, create, subject="store", shared=shared, fenced=fenced
