@@ -29,8 +29,8 @@ from ._encoding import Json, visible_text
 _PASSAGE = re.compile(r".{1,8000}\Z|.{4000,7999}\s|.{8000}", re.DOTALL)
 # The server accepts 8,192 UTF-16 code units.
 _QUERY_CHARACTERS = 4_000
-# A batch has at most 128 operations and 1 MiB, and each put needs a check.
-_PUTS_PER_BATCH = 64
+# A batch has at most 128 operations and 1 MiB, and each put needs a check. So does the run of a late write.
+_PUTS_PER_BATCH = 63
 _BYTES_PER_BATCH = 900_000
 # No name has one of these segments.
 _NO_SESSION, _EXPLICIT, _DELETED = "~events", "~explicit", "~deleted"

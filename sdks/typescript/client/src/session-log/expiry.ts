@@ -11,7 +11,7 @@ const REMOVAL_SECONDS = 3_600;
 /** The server accepts 100 years, and objects live longer than their session. */
 const MAX_MINUTES = 50 * 365 * 24 * 60;
 /** A batch also has two checks. */
-const PATCHES_PER_BATCH = 126;
+const PATCHES_PER_BATCH = 125;
 
 interface MarkerBody {
   readonly ttl_seconds: number | null;

@@ -1,6 +1,6 @@
 // The requests of a session log.
 import type { Client } from '../client.js';
-import { AgentStateError, FenceStaleError, LeaseLostError } from '../errors.js';
+import { AgentStateError, FenceStaleError, LeaseLostError, PreconditionFailedError } from '../errors.js';
 import { type Fence, fenceHeaders } from '../lease/fence.js';
 import type { Namespace } from '../namespace.js';
 import type { BatchCondition, BatchOperation, Deletion, Query, StoredObject } from '../objects.js';
@@ -13,6 +13,8 @@ import { UnsettledWrites } from './unsettled-writes.js';
 export const LATEST: ReadOptions = { consistency: 'linearizable' };
 
 export const MAX_RESULTS = 1_000;
+
+type Write<Result> = (fence: Fence | undefined, checks: readonly BatchOperation[]) => Promise<Result>;
 
 export class Objects {
   readonly namespace: Namespace;
@@ -48,30 +50,33 @@ export class Objects {
     return this.namespace.query(query, { pageSize: MAX_RESULTS, ...LATEST }).all();
   }
 
+  /** Takes up to 127 operations. A run of the namespace fences them. */
   async batch(...ops: readonly BatchOperation[]): Promise<void> {
-    await this.write('batch', ops[0]?.id ?? '', { ops });
+    await this.fenced((fence, checks) =>
+      this.send('batch', ops[0]?.id ?? '', { ops: [...checks, ...ops] }, fence),
+    );
   }
 
   async deletePrefix(prefix: string): Promise<void> {
-    while ((await this.write<Deletion>('delete', prefix, { prefix })).more);
+    const deleteSome: Write<Deletion> = async (fence, checks) => {
+      // This route takes no checks, but neither can it restore anything.
+      if (checks.length > 0) await this.send('batch', prefix, { ops: checks }, fence);
+      return this.send<Deletion>('delete', prefix, { prefix }, fence);
+    };
+    while ((await this.fenced(deleteSome)).more);
   }
 
-  /** A plain request, because the calls of a namespace cannot name a default author. A run of the namespace fences it. */
-  private async write<Result extends { readonly commit_seq: number }>(
+  /** A plain request, because the calls of a namespace cannot name a default author. */
+  private async send<Result extends { readonly commit_seq: number }>(
     route: string,
     id: string,
     body: object,
+    fence: Fence | undefined,
   ): Promise<Result> {
     const { client } = this;
     const { name } = this.namespace;
-    const run = currentRun();
-    const lease = this.lease ?? (run?.namespace === name ? run.lease : undefined);
-    const result = await this.fenced(lease, (fence) =>
-      this.unsettled.send<Result>(route, id, body, {
-        'x-actor': this.author,
-        ...(fence && fenceHeaders(fence)),
-      }),
-    );
+    const headers = { 'x-actor': this.author, ...(fence && fenceHeaders(fence)) };
+    const result = await this.unsettled.send<Result>(route, id, body, headers);
     if (client.position(name) !== undefined) client.saw(name, result.commit_seq);
     return result;
   }
@@ -79,26 +84,33 @@ export class Objects {
   /**
    * A run's write needs the lease until the handler has ended that run, and then only the tenancy. With the tenancy alone, a
    * worker that has lost its run could still append to a session, or restore an erased one. An erasure also deletes the
-   * runs of the session, so a write without its run needs the lease again.
+   * runs of the session, so a late write checks for its run in the same commit.
    */
-  private async fenced<Result>(
-    fence: RunFence | undefined,
-    write: (fence: Fence | undefined) => Promise<Result>,
-  ): Promise<Result> {
-    if (!fence?.run) return write(fence);
+  private async fenced<Result>(write: Write<Result>): Promise<Result> {
+    const current = currentRun();
+    const fence: RunFence | undefined =
+      this.lease ?? (current?.namespace === this.namespace.name ? current.lease : undefined);
+    if (!fence?.run) return write(fence, []);
     const { finished } = attempts();
-    const { id, lease } = fence.run;
+    // The fence may have the tenancy of a later run, with which this write could restore a rewound turn.
+    const { lease, tenancy } = fence.run;
     if (!finished.has(lease)) {
       try {
-        return await write(lease);
+        return await write(lease, []);
       } catch (error) {
         const isRefused = error instanceof FenceStaleError || error instanceof LeaseLostError;
         // The end of the run may have overtaken the write.
         if (!isRefused || !finished.has(lease)) throw error;
       }
     }
-    const [stored] = await this.get([`runs/run/${id}`]);
-    return write(stored ? fence : { key: lease.key, token: lease.token });
+    const id = `runs/run/${fence.run.id}`;
+    try {
+      return await write(tenancy, [{ op: 'check', id }]);
+    } catch (error) {
+      if (!(error instanceof PreconditionFailedError) || (await this.get([id]))[0]) throw error;
+    }
+    // The caller would retry a failed check. The server refuses the ended lease with the error of a fence.
+    return write({ key: lease.key, token: lease.token }, []);
   }
 }
 

@@ -17,7 +17,7 @@ _REMOVAL_SECONDS = 3_600
 # The server accepts 100 years, and objects live longer than their session.
 _MAX_MINUTES = 50 * 365 * 24 * 60
 # A batch also has two checks.
-_PATCHES_PER_BATCH = 126
+_PATCHES_PER_BATCH = 125
 
 
 class Expiry:

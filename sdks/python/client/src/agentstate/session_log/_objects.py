@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
-from functools import partial
 from typing import Any, TypeVar, cast
 
 from .. import _calls
@@ -13,8 +12,8 @@ from .._concurrency.threads import THREADS
 from ..adapters import Writer
 from ..async_client import AsyncClient, AsyncNamespace
 from ..client import Client, Namespace
-from ..errors import FenceStaleError, LeaseLostError
-from ..models import Filter, Query, StoredObject
+from ..errors import FenceStaleError, LeaseLostError, PreconditionFailedError
+from ..models import Deletion, Filter, Query, StoredObject
 from ..options import Fence
 from ..runs._run import Tenancy
 from ..runs._tenancy import FINISHED, RunFence, is_in_progress
@@ -78,15 +77,22 @@ class Objects:
         return await self.call(lambda ns: ns.prefixes(prefix=prefix, consistency="linearizable").all())
 
     async def batch(self, *operations: Operation) -> int:
-        """Applies operations atomically, and returns their commit position. A run of the namespace fences them."""
+        """Applies up to 127 operations atomically, and returns their position. A run of the namespace fences them."""
         run = current_run()
         lease = self._lease or (run.lease if run and run.namespace == self.name else None)
         id = operations[0].get("id", "") if operations else ""
-        return await self._fenced(partial(self._writer.batch, id, operations), lease)
+        return await self._fenced(lambda fence, checks: self._writer.batch(id, [*checks, *operations], fence), lease)
 
     async def delete_matching(self, filter: Filter) -> None:
         """Deletes all matching objects, in several commits if they are many."""
-        while (await self._fenced(partial(self._writer.delete_matching, filter), self._lease)).more:
+
+        async def delete(fence: Fence | None, checks: Sequence[Operation]) -> Deletion:
+            # This route takes no checks, but neither can it restore anything.
+            if checks:
+                await self._writer.batch(filter.get("prefix", ""), checks, fence)
+            return await self._writer.delete_matching(filter, fence)
+
+        while (await self._fenced(delete, self._lease)).more:
             pass
 
     async def delete_prefix(self, prefix: str) -> None:
@@ -111,24 +117,34 @@ class Objects:
             return await cast(Awaitable[Result], request(self._namespace))
         return cast(Result, await THREADS.run(request, self._namespace))
 
-    async def _fenced(self, write: Callable[[Fence | None], Awaitable[Result]], fence: Fence | None) -> Result:
+    async def _fenced(
+        self, write: Callable[[Fence | None, Sequence[Operation]], Awaitable[Result]], fence: Fence | None
+    ) -> Result:
         """A run's write needs the lease until the handler has ended that run, and then only the tenancy.
 
         With the tenancy alone, a worker that has lost its run could still append to a session, or restore an erased
-        one. An erasure also deletes the runs of the session, so a write without its run needs the lease again.
+        one. An erasure also deletes the runs of the session, so a late write checks for its run in the same commit.
         """
         if not isinstance(fence, RunFence):
-            return await write(fence)
+            return await write(fence, ())
         lease = fence.run.lease
         if lease not in FINISHED:
             try:
-                return await write(lease)
+                return await write(lease, ())
             except (FenceStaleError, LeaseLostError):
                 # The end of the run may have overtaken the write.
                 if lease not in FINISHED:
                     raise
-        [stored] = await self.get([f"runs/run/{fence.run.id}"])
-        return await write(fence if stored else Tenancy(lease.key, lease.token))
+        run_id = f"runs/run/{fence.run.id}"
+        try:
+            # The fence may have the tenancy of a later run, with which this write could restore a rewound turn.
+            return await write(fence.run.tenancy, [{"op": "check", "id": run_id}])
+        except PreconditionFailedError:
+            [stored] = await self.get([run_id])
+            if stored:
+                raise
+        # The caller would retry a failed check. The server refuses the ended lease with the error of a fence.
+        return await write(Tenancy(lease.key, lease.token), ())
 
     async def _run(self, call: _calls.Call[Result]) -> Result:
         return await self.call(lambda ns: ns._transport.run(call))
