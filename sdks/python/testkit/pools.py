@@ -33,8 +33,11 @@ class Pool:
         return handle
 
     @asynccontextmanager
-    async def serving(self, client: Client | AsyncClient, handler: Callable[[Any], Any]) -> AsyncIterator[None]:
-        runs: Any = client.runs(self.pattern)
+    async def serving(
+        self, client: Client | AsyncClient, handler: Callable[[Any], Any], only: str | None = None
+    ) -> AsyncIterator[None]:
+        """With ``only``, the worker is no pool, and serves that tenant."""
+        runs: Any = client.runs(self.prefix + only if only else self.pattern)
         stop, options = threading.Event(), {"concurrency": 2, "max_attempts": 1}
         is_async = isinstance(client, AsyncClient)
         worker = asyncio.create_task(

@@ -7,7 +7,16 @@ from contextvars import Context, copy_context
 from typing import Annotated, TypedDict
 
 import pytest
-from agentstate import ApiError, AsyncClient, ConfigurationError, ConflictError, FenceStaleError, current_run
+from agentstate import (
+    ApiError,
+    AsyncClient,
+    ConfigurationError,
+    ConflictError,
+    FenceStaleError,
+    NotFoundError,
+    RunFailed,
+    current_run,
+)
 from agentstate_langgraph import AgentStateSaver, AgentStateStore, StaleWriteOwnerError, run_graph
 from langchain_core.runnables import RunnableLambda
 from langgraph.cache.memory import InMemoryCache
@@ -251,3 +260,90 @@ async def test_a_cache_takes_the_tenant_from_the_config_and_forgets_a_removed_on
         assert [await output("a", "a1"), await output("b", "b1"), await output("a", "a2")] == ["a1", "b1", "a1"]
         end_tenancy(client, pool.prefix + "a", "removal")
         assert await output("a", "a3") == "a3"
+
+
+@pytest.mark.parametrize("how", ["removal", "rewind"])
+async def test_the_bound_store_of_a_worker_of_one_namespace_writes_until_its_tenancy_ends(client, how):
+    pool, stores = Pool(), []
+    store = AgentStateStore(client, pool.prefix + "a")
+    async with pool.serving(client, lambda run: stores.append(store.for_run(run)), only="a"):
+        await pool.turn("a", None)
+    stores[0].put(("notes",), "late", {})
+    end_tenancy(client, pool.prefix + "a", how)
+    with pytest.raises(FenceStaleError):
+        stores[0].put(("notes",), "later", {})
+    store.put(("notes",), "outside runs", {})
+
+
+async def test_a_task_of_a_worker_of_one_namespace_is_refused_from_a_removal_until_the_next_run(either, client):
+    pool, contexts = Pool(), []
+    tenant = pool.prefix + "a"
+    own = AgentStateStore(either, tenant)
+
+    def keep(state: State, store: BaseStore):
+        assert store is own
+        contexts.append(copy_context())
+
+    def late_put():
+        return contexts[0].run(asyncio.ensure_future, own.aput(("notes",), "late", {}))
+
+    builder = StateGraph(State).add_node(keep).add_edge(START, "keep")
+    async with pool.serving(either, run_graph(builder.compile(AgentStateSaver(either, tenant), store=own)), only="a"):
+        assert (await pool.turn("a", {"said": []})).status == "done"
+        await late_put()
+        end_tenancy(client, tenant, "removal")
+        with pytest.raises(FenceStaleError):
+            await late_put()
+        await pool.turn("a", {"said": []})
+        await late_put()
+
+
+async def test_the_cache_of_a_worker_of_one_namespace_serves_all_callers_until_a_rewind(client):
+    pool = Pool()
+    builder = StateGraph(State).add_node(
+        "look_up", lambda state: {"cached": state["said"][-1]}, cache_policy=CachePolicy(key_func=lambda state: "same")
+    )
+    saver = AgentStateSaver(client, pool.prefix + "a")
+    graph = builder.add_edge(START, "look_up").compile(saver, cache=InMemoryCache())
+
+    async def output(text):
+        return (await pool.turn("a", {"said": [text]})).output["cached"]
+
+    graph.invoke({"said": ["outside"]}, thread())
+    async with pool.serving(client, run_graph(graph), only="a"):
+        assert await output("a1") == "outside"
+        end_tenancy(client, pool.prefix + "a", "rewind")
+        assert [await output("a2"), await output("a3")] == ["a2", "a2"]
+
+
+async def test_after_its_run_a_store_works_in_the_task_of_an_earlier_run_but_not_of_a_later_one(client):
+    pool, kept = Pool(), {}
+
+    def keep(state: State, store: BaseStore):
+        kept[state["said"][-1]] = store, copy_context()
+
+    async with pool.serving(client, run_graph(graph_with(keep, client, pool))):
+        for tenant in "abc":
+            await pool.turn(tenant, {"said": [tenant]})
+    (_, earlier), (store, _), (_, later) = kept.values()
+    earlier.run(store.put, ("notes",), "b", {})
+    with pytest.raises(RunFailed, match="get the store again in each run"):
+        later.run(store.put, ("notes",), "c", {})
+    assert [item.key for item in AgentStateStore(client, pool.prefix + "b").search(("notes",))] == ["b"]
+
+
+async def test_an_indexed_store_does_not_restore_the_settings_of_a_removed_tenant(client):
+    pool, stores = Pool(), []
+    index = {"dims": 2, "embed": lambda texts: [[1.0, 0.0] for _ in texts]}
+    store = AgentStateStore(client, pool.pattern, index=index)
+    async with pool.serving(client, lambda run: stores.append(store.for_run(run))):
+        for tenant in "ab":
+            await pool.turn(tenant, None)
+    end_tenancy(client, pool.prefix + "a", "removal")
+    with pytest.raises(FenceStaleError):
+        stores[0].put(("notes",), "late", {"text": "tea"})
+    assert stores[0].search(("notes",), query="tea") == []
+    stores[1].put(("notes",), "late", {"text": "tea"})
+    with pytest.raises(NotFoundError):
+        client.get_settings(pool.prefix + "a")
+    assert client.get_settings(pool.prefix + "b")

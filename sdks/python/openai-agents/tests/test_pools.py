@@ -1,8 +1,11 @@
 """Goal: one agent serves the tenants of a pool, each with its own sessions. Method: they use the same ids."""
 
 import asyncio
+from contextlib import suppress
+from contextvars import copy_context
 
 import agents
+import httpx2
 import pytest
 from agentstate import AsyncClient, ConflictError, FenceStaleError
 from agentstate_openai_agents import AgentStateSession, run_agent
@@ -125,3 +128,68 @@ async def test_a_session_from_before_a_removal_stops_no_later_run():
         with pytest.raises(FenceStaleError):
             await session.clear_session()
         assert (await runs.get(later.id)).status == "queued"
+
+
+def add_in(context, session):
+    return context.run(asyncio.ensure_future, session.add_items([{"role": "user", "content": "hi"}]))
+
+
+@pytest.mark.parametrize("lender", ["a", "b"])
+async def test_a_named_session_follows_its_own_run_in_the_task_of_an_earlier_one(lender):
+    async with AsyncClient() as client:
+        pool, contexts, sessions = Pool(), [], []
+        tenant = pool.prefix + "a"
+
+        async def handle(run):
+            contexts.append(copy_context())
+            sessions.append(AgentStateSession(client, run.thread, namespace=run.namespace))
+
+        async with pool.serving(client, handle):
+            await pool.turn(lender, None)
+            mark = await client.put(pool.prefix + lender, {"id": "mark", "body": 1})
+            await client.rewind(pool.prefix + lender, at_seq=mark.commit_seq)
+            await pool.turn("a", None)
+        await add_in(contexts[0], sessions[1])
+        await client.remove_namespace(tenant, wait=True)
+        with pytest.raises(FenceStaleError):
+            await add_in(contexts[0], sessions[1])
+
+
+async def test_the_named_session_of_a_terminated_run_is_refused_in_the_context_of_another_tenant():
+    async with AsyncClient() as client:
+        pool, started, release = Pool(), asyncio.Queue(), asyncio.Event()
+
+        async def handle(run):
+            started.put_nowait((copy_context(), AgentStateSession(client, run.thread, namespace=run.namespace)))
+            while not release.is_set():
+                with suppress(asyncio.CancelledError):
+                    await release.wait()
+
+        async with pool.serving(client, handle):
+            try:
+                await client.runs(pool.prefix + "b").send("chat", None)
+                context, _ = await started.get()
+                await client.runs(pool.prefix + "a").send("chat", None)
+                _, session = await started.get()
+                await add_in(context, session)
+                await client.runs(pool.prefix + "a").terminate("chat")
+                with pytest.raises(ConflictError):
+                    await add_in(context, session)
+            finally:
+                release.set()
+
+
+async def test_an_erasure_just_before_a_late_write_refuses_it():
+    pool, erased = Pool(), []
+
+    async def erase(request):
+        if not erased and request.url.path.endswith("/batch"):
+            erased.append(await AgentStateSession(client, "chat", namespace=pool.prefix + "a").erase())
+
+    hooked = AsyncClient(http=lambda: httpx2.AsyncClient(event_hooks={"request": [erase]}))
+    async with AsyncClient() as client, hooked:
+        session = await session_of_done_run(hooked, pool)
+        with pytest.raises(FenceStaleError):
+            await session.add_items([{"role": "user", "content": "hi"}])
+        assert erased
+        assert await session.get_items() == []

@@ -177,8 +177,8 @@ export class AgentStateSaver extends BaseCheckpointSaver {
   }
 
   /** Returns a bound checkpointer for a graph. A library may keep it for the runs of other tenants. @internal */
-  injected(): AgentStateSaver {
-    return this.withScope(this.tenants.injected());
+  injected(run: RunContext): AgentStateSaver {
+    return this.withScope(this.tenants.injected(run));
   }
 
   private withScope(tenants: NamespaceScope<Tenant>): AgentStateSaver {

@@ -78,7 +78,11 @@ export class AgentStateStore extends BaseStore {
     this.tenants = new NamespaceScope(namespace, create, {
       subject: 'store',
       shared,
-      fenced: (tenant, lease) => ({ ...tenant, items: new Items(tenant.items.objects.fencedBy(lease)) }),
+      fenced: (tenant, lease) => ({
+        ...tenant,
+        items: new Items(tenant.items.objects.fencedBy(lease)),
+        vectors: tenant.vectors.fencedBy(lease),
+      }),
     });
   }
 
@@ -95,7 +99,7 @@ export class AgentStateStore extends BaseStore {
   }
 
   /**
-   * Returns this store for a run. In a pool, the result uses the run's namespace, in any async context. Its writes are
+   * Returns this store for a run. With a pattern, the result uses the run's namespace, in any async context. Its writes are
    * refused once that namespace was removed or rewound. Throws `RunFailed` if the run is outside the pattern, or
    * would share a namespace with other tenants.
    */
@@ -104,8 +108,8 @@ export class AgentStateStore extends BaseStore {
   }
 
   /** Returns a bound store for the nodes of a graph. A library may keep it for the runs of other tenants. @internal */
-  injected(): AgentStateStore {
-    return this.withScope(this.tenants.injected());
+  injected(run: RunContext): AgentStateStore {
+    return this.withScope(this.tenants.injected(run));
   }
 
   private withScope(tenants: NamespaceScope<Tenant>): AgentStateStore {

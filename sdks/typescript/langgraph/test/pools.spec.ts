@@ -10,8 +10,9 @@ import {
   StaleWriteOwnerError,
   type StoreOptions,
 } from '@agentstate/langgraph';
+import { SyntheticEmbeddings } from '@langchain/core/utils/testing';
 import { Annotation, interrupt, type LangGraphRunnableConfig, START, StateGraph } from '@langchain/langgraph';
-import { InMemoryCache } from '@langchain/langgraph-checkpoint';
+import { type BaseStore, InMemoryCache } from '@langchain/langgraph-checkpoint';
 import { finish, THREAD, until, work } from './serving.js';
 import { client, put } from './threads.js';
 
@@ -208,8 +209,7 @@ test.each(['*', 'a'])('a store for %s, and a send, write after their run until a
   await store.put(['notes'], 'late', {});
   await send();
   await expect(send(run.lease)).rejects.toThrow();
-  const { commit_seq } = await client.put(run.namespace, { id: 'mark', body: 1 });
-  await client.rewind(run.namespace, { atSeq: commit_seq });
+  await rewind(run.namespace);
   await expect(store.put(['notes'], 'later', {})).rejects.toMatchObject({ code: 'fence_stale' });
   await expect(send()).rejects.toMatchObject({ code: 'fence_stale' });
 });
@@ -235,11 +235,9 @@ test.each(['bound', 'named'])('a %s checkpointer does not revive a removed tenan
 });
 
 test('a kept store serves only its own tenant', async () => {
-  let kept: AgentStateStore | undefined;
-  // LangGraph's wrapper serves no call after its graph. Another graph would unwrap it like this.
-  const unwrapped = (wrapper: unknown) => (wrapper as { store: AgentStateStore }).store;
+  let kept: BaseStore | undefined;
   const recall = async (_: unknown, { store }: LangGraphRunnableConfig) => ({
-    remembered: (await (kept ??= unwrapped(store)).search(['notes'])).map(({ key }) => key),
+    remembered: (await (kept ??= store!).search(['notes'])).map(({ key }) => key),
   });
   work(`${prefix}*`, runGraph(graphWith(recall)));
   expect([(await turn('a')).status, (await turn('a')).status]).toEqual(['done', 'done']);
@@ -270,4 +268,106 @@ test('a cache takes the tenant from the config, and forgets a removed one', asyn
   expect([await output('a'), await output('b'), await output('a')]).toEqual(['1', '2', '1']);
   await client.removeNamespace(`${prefix}a`, { wait: true });
   expect(await output('a')).toBe('3');
+});
+
+type InContext = ReturnType<typeof AsyncLocalStorage.snapshot>;
+const STALE = { code: 'fence_stale' };
+
+async function rewind(namespace: string): Promise<void> {
+  const { commit_seq } = await client.put(namespace, { id: 'mark', body: 1 });
+  await client.rewind(namespace, { atSeq: commit_seq });
+}
+
+describe('the worker of one namespace', () => {
+  test('binds a store that writes until a rewind', async () => {
+    const namespace = `${prefix}a`;
+    const store = new AgentStateStore(client, { namespace });
+    let bound!: AgentStateStore;
+    work(namespace, (run) => Promise.resolve(void (bound = store.forRun(run))));
+    await turn('a');
+    await bound.put(['notes'], 'late', {});
+    await rewind(namespace);
+    await expect(bound.put(['notes'], 'later', {})).rejects.toMatchObject(STALE);
+    await store.put(['notes'], 'outside runs', {});
+  });
+
+  test('has tasks that are refused from a removal until the next run', async () => {
+    const namespace = `${prefix}a`;
+    const store = new AgentStateStore(client, { namespace });
+    let inTask: InContext | undefined;
+    const graph = new StateGraph(State)
+      .addNode('keep', () => {
+        inTask ??= AsyncLocalStorage.snapshot();
+        return {};
+      })
+      .addEdge(START, 'keep')
+      .compile({ checkpointer: new AgentStateSaver(client, { namespace }), store });
+    const latePut = () => inTask!(() => store.put(['notes'], 'late', {}));
+    work(namespace, runGraph(graph));
+    await turn('a');
+    await latePut();
+    await client.removeNamespace(namespace, { wait: true });
+    await expect(latePut()).rejects.toMatchObject(STALE);
+    await turn('a');
+    await latePut();
+  });
+
+  test('shares its cache with all callers until a rewind', async () => {
+    const namespace = `${prefix}a`;
+    const graph = graphOf(namespace, { namespace });
+    const output = async () => ((await turn('a')).output as typeof State.State).cached;
+    work(namespace, runGraph(graph));
+    expect(await output()).toBe('a 1');
+    expect(await graph.invoke({ cached: '' }, { configurable: { thread_id: 'outside' } })).toMatchObject({
+      cached: 'a 1',
+    });
+    await rewind(namespace);
+    expect([await output(), await output()]).toEqual(['a 2', 'a 2']);
+  });
+});
+
+test('after its run, a store works in the task of an earlier run, but not of a later one', async () => {
+  const stores: BaseStore[] = [];
+  const tasks: InContext[] = [];
+  const keep = (_: unknown, { store }: LangGraphRunnableConfig) => {
+    stores.push(store!);
+    tasks.push(AsyncLocalStorage.snapshot());
+    return Promise.resolve({});
+  };
+  work(`${prefix}*`, runGraph(graphWith(keep)));
+  for (const name of ['a', 'b', 'c']) await turn(name);
+  await tasks[0]!(() => stores[1]!.put(['notes'], 'b', {}));
+  await expect(tasks[2]!(() => stores[1]!.put(['notes'], 'c', {}))).rejects.toThrow('get the store again');
+  const stored = await new AgentStateStore(client, { namespace: `${prefix}b` }).search(['notes']);
+  expect(stored.map(({ key }) => key)).toEqual(['b']);
+});
+
+test('the writes of a task that outlasts its graph all complete', async () => {
+  let writing!: Promise<void>;
+  const write = async (store: BaseStore): Promise<void> => {
+    for (let count = 1; count <= 50; count++) await store.put(['notes'], 'count', { count });
+  };
+  const start = (_: unknown, { store }: LangGraphRunnableConfig) => {
+    writing = write(store!);
+    return Promise.resolve({});
+  };
+  work(`${prefix}*`, runGraph(graphWith(start)));
+  await turn('a');
+  await writing;
+  const stored = await new AgentStateStore(client, { namespace: `${prefix}a` }).get(['notes'], 'count');
+  expect(stored?.value).toEqual({ count: 50 });
+});
+
+test('an indexed store does not restore the settings of a removed tenant', async () => {
+  const embeddings = new SyntheticEmbeddings({ vectorSize: 2 });
+  const store = new AgentStateStore(client, { namespace: `${prefix}*`, index: { dims: 2, embeddings } });
+  const stores: AgentStateStore[] = [];
+  work(`${prefix}*`, (run) => Promise.resolve(stores.push(store.forRun(run))));
+  for (const name of ['a', 'b']) await turn(name);
+  await client.removeNamespace(`${prefix}a`, { wait: true });
+  await expect(stores[0]!.put(['notes'], 'late', { text: 'tea' })).rejects.toMatchObject(STALE);
+  expect(await stores[0]!.search(['notes'], { query: 'tea' })).toEqual([]);
+  await stores[1]!.put(['notes'], 'late', { text: 'tea' });
+  await expect(client.getSettings(`${prefix}a`)).rejects.toMatchObject({ code: 'not_found' });
+  await client.getSettings(`${prefix}b`);
 });

@@ -64,7 +64,7 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
   }
 
   /**
-   * Returns this session for a run. In a pool, the result uses the run's namespace, in any async context. Its writes are
+   * Returns this session for a run. With a pattern, the result uses the run's namespace, in any async context. Its writes are
    * refused once that namespace was removed or rewound. Throws `RunFailed` if the run is outside the pattern, or
    * would share a namespace with other tenants.
    */

@@ -1,7 +1,8 @@
 // Goal: a session behaves like the SDK's MemorySession, also with many writers, large items and crashes. Method: use it
 // against a real node, and run other calls between two of its requests.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
-import { Client, IntegrityError } from '@agentstate/client';
+import { Client, ConflictError, IntegrityError } from '@agentstate/client';
 import { listSessions, searchSessions } from '@agentstate/client/session-log';
 import { AgentStateSession } from '@agentstate/openai-agents';
 import {
@@ -273,7 +274,7 @@ describe('in a pool', () => {
   const items: AgentInputItem[] = [{ role: 'user', content: 'hi' }];
 
   /** Returns the session of a run, and its id. The handler returns after `until`. */
-  async function boundSession(until?: Promise<void>): Promise<[AgentStateSession, string]> {
+  async function boundSession(until?: Promise<void>, through = client): Promise<[AgentStateSession, string]> {
     const stop = new AbortController();
     onTestFinished(() => stop.abort());
     await client.runs(namespace).send('s', null);
@@ -281,7 +282,7 @@ describe('in a pool', () => {
       void client.runs(`${namespace}*`).serve(
         async (run) => {
           resolve([
-            new AgentStateSession(client, { namespace: `${namespace}*`, sessionId: 's' }).forRun(run),
+            new AgentStateSession(through, { namespace: `${namespace}*`, sessionId: 's' }).forRun(run),
             run.id,
           ]);
           await until;
@@ -305,6 +306,62 @@ describe('in a pool', () => {
     await session.erase();
     await expect.poll(() => client.runs(namespace).list(), { timeout: 60_000 }).toEqual([]);
     await expect(session.addItems(items)).rejects.toMatchObject({ code: 'fence_stale' });
+  });
+
+  it('refuses a late write that an erasure overtakes', async () => {
+    let erasure: Promise<unknown> | undefined;
+    const send: typeof fetch = async (url, request) => {
+      if ((url as string).endsWith('/batch')) await (erasure ??= open().erase());
+      return fetch(url, request);
+    };
+    const [session, id] = await boundSession(undefined, new Client({ fetch: send }));
+    await client.runs(namespace).wait(id);
+    await expect(session.addItems(items)).rejects.toMatchObject({ code: 'fence_stale' });
+    expect(await open().getItems()).toEqual([]);
+  });
+
+  /** Starts a pool. The result sends a run, and returns the session that it has created and its async context. */
+  function namedSessions(until?: Promise<void>) {
+    const stop = new AbortController();
+    onTestFinished(() => stop.abort());
+    const started = new Map<string, [AgentStateSession, ReturnType<typeof AsyncLocalStorage.snapshot>]>();
+    void client.runs(`${namespace}*`).serve(
+      async (run) => {
+        const session = new AgentStateSession(client, { namespace: run.namespace, sessionId: 's' });
+        started.set(run.id, [session, AsyncLocalStorage.snapshot()]);
+        await until;
+      },
+      { concurrency: 2, signal: stop.signal, onError: () => undefined },
+    );
+    return async (tenant: string) => {
+      const { id } = await client.runs(tenant).send('s', null);
+      if (!until) await client.runs(tenant).wait(id);
+      await expect.poll(() => started.has(id), { timeout: 60_000 }).toBe(true);
+      return started.get(id)!;
+    };
+  }
+
+  it.each(['', '/other'])(
+    'follows the run that has named it, in the task of an earlier one%s',
+    async (ending) => {
+      const send = namedSessions();
+      const [, inTask] = await send(namespace + ending);
+      const mark = await client.put(namespace + ending, { id: 'mark', body: 1 });
+      await client.rewind(namespace + ending, { atSeq: mark.commit_seq });
+      const [session] = await send(namespace);
+      await inTask(() => session.addItems(items));
+      await client.removeNamespace(namespace, { wait: true });
+      await expect(inTask(() => session.addItems(items))).rejects.toMatchObject({ code: 'fence_stale' });
+    },
+  );
+
+  it('needs the lease of the run that has named it, in the async context of another tenant', async () => {
+    const send = namedSessions(new Promise(() => undefined));
+    const [, inQueue] = await send(`${namespace}/other`);
+    const [session] = await send(namespace);
+    await inQueue(() => session.addItems(items));
+    await client.runs(namespace).terminate('s');
+    await expect(inQueue(() => session.addItems(items))).rejects.toBeInstanceOf(ConflictError);
   });
 
   it('stops no run that is later than the removal of its tenant', async () => {

@@ -48,7 +48,7 @@ def run_agent(
     checked_policy(retry)
 
     async def handle(run: AsyncRunContext) -> Any:
-        own_store = store.for_run(run)
+        own_store = store._for_handler(run)
         # In another namespace, a worker that has lost the run could still save its steps.
         if (namespace := own_store._tenants.objects.name) != run.namespace:
             needed = run.pattern or run.namespace

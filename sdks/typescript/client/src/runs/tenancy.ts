@@ -13,6 +13,11 @@ interface Attempts {
   readonly inProgress: Map<Fence, RunContext>;
   /** The leases of those that have ended their runs, or are reporting that end. */
   readonly finished: WeakSet<Fence>;
+  /** The moments at which handlers have returned, by their leases. */
+  readonly returned: WeakMap<Fence, number>;
+  /** By namespace, the tenancy of the latest run that a worker of only that namespace has started. */
+  readonly latestTenancies: Map<string, Fence>;
+  moment: number;
 }
 
 /** A program can load this package with both `import` and `require`. */
@@ -20,12 +25,50 @@ const ATTEMPTS = Symbol.for('agentstate.attempts');
 
 export function attempts(): Attempts {
   const host = globalThis as { [ATTEMPTS]?: Attempts };
-  return (host[ATTEMPTS] ??= { inProgress: new Map(), finished: new WeakSet() });
+  return (host[ATTEMPTS] ??= {
+    inProgress: new Map(),
+    finished: new WeakSet(),
+    returned: new WeakMap(),
+    latestTenancies: new Map(),
+    moment: 0,
+  });
+}
+
+/** Call it before the handler. */
+export function noteStart(run: RunContext): void {
+  attempts().inProgress.set(run.lease, run);
+  if (run.pattern === undefined && run.tenancy) attempts().latestTenancies.set(run.namespace, run.tenancy);
+}
+
+/** Call it after the handler. */
+export function noteReturn(run: RunContext): void {
+  attempts().returned.set(run.lease, nextMoment());
+  attempts().inProgress.delete(run.lease);
+}
+
+/** Returns a number that is greater than all earlier ones. */
+export function nextMoment(): number {
+  return ++attempts().moment;
+}
+
+export function hasReturnedBefore(run: RunContext, moment: number): boolean {
+  return (attempts().returned.get(run.lease) ?? moment) < moment;
 }
 
 /** Returns the fence of a store that is bound to a run: its lease, if the server has sent no tenancy. */
 export function fenceOf(run: RunContext): RunFence {
   return run.tenancy ? { key: run.tenancy.key, token: run.tenancy.token, run } : run.lease;
+}
+
+/**
+ * Returns the fence of a store that is not bound, in the async context of a run of its namespace. Outside pools, a task that
+ * one run has started may write for all later runs, also for those after a rewind.
+ */
+export function fenceInContextOf(run: RunContext): RunFence | undefined {
+  if (!run.tenancy) return undefined;
+  const followsLaterRuns = run.pattern === undefined && !isInProgress(run);
+  const latest = followsLaterRuns ? attempts().latestTenancies.get(run.namespace) : undefined;
+  return latest ? { key: latest.key, token: latest.token, run } : fenceOf(run);
 }
 
 export function isInProgress(run: RunContext): boolean {

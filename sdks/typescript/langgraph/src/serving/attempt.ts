@@ -44,14 +44,14 @@ export class Attempt {
     private readonly modes: readonly string[],
   ) {
     checkSaver(saver, run);
-    const fenced = saver.forRun(run).injected().fencedBy(run.thread, run.lease);
+    const fenced = saver.injected(run).fencedBy(run.thread, run.lease);
     // The claim is later than all writes of earlier attempts and runs.
     fenced.readFrom(run.lease.token);
     this.tasks = new Tasks(run, this.root);
     this.steps = new Steps(run, this.tasks, modes.length > 0);
     this.output = new Output(run, this.steps);
     this.thread = new Thread(graph, this.steps.observe(fenced), run);
-    if (run.pattern !== undefined) separateCaches();
+    separateCaches(run);
     this.timeouts = new Timeouts(this.thread.graph, this.tasks, this.steps);
   }
 

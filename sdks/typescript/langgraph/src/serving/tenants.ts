@@ -6,10 +6,13 @@ import { BaseCache, type CacheFullKey, type CacheNamespace } from '@langchain/la
 import { START_METHOD } from '../private-names.js';
 import type { AgentStateSaver } from '../saver.js';
 import { AgentStateStore } from '../store.js';
+import { completeLateCalls } from './late-calls.js';
 import type { Pregel } from './thread.js';
 
 /** With the two underscores, LangGraph copies it into no metadata. */
 const TENANT = '__agentstate_tenant';
+/** By namespace, the first tenancy that this process has served outside pools. */
+const firstTokens = new Map<string, number>();
 
 /** The lease of a run fences only the writes in its own namespace, so not even a `shared` checkpointer may use another. */
 export function checkSaver({ namespace }: AgentStateSaver, run: RunContext): void {
@@ -21,14 +24,23 @@ export function checkSaver({ namespace }: AgentStateSaver, run: RunContext): voi
 /** Adds the store of the run. That checks it before the graph starts, because a tool would pass that error to the model. */
 export function withStore<Config extends object>(config: Config, graph: Pregel, run: RunContext): Config {
   const { store = graph.store } = config as Pick<Pregel, 'store'>;
-  return store instanceof AgentStateStore ? { ...config, store: store.forRun(run).injected() } : config;
+  if (!(store instanceof AgentStateStore)) return config;
+  completeLateCalls();
+  return { ...config, store: store.injected(run) };
 }
 
 /** Returns the entries of `configurable` that name the tenant, also in the async context of another run. */
 export function tenantConfig(run: RunContext | undefined): { [TENANT]?: string } {
-  if (run?.pattern === undefined) return {};
+  if (!run || usesPlainKeys(run)) return {};
   // A removal or a rewind changes the token, so no later run finds the earlier entries.
   return { [TENANT]: `${encodeURIComponent(run.namespace)}/${run.tenancy?.token ?? ''}/` };
+}
+
+/** Until a removal or a rewind, the worker of one namespace shares its entries with calls outside runs, and with earlier releases. */
+function usesPlainKeys({ pattern, namespace, tenancy }: RunContext): boolean {
+  if (pattern !== undefined) return false;
+  if (tenancy && !firstTokens.has(namespace)) firstTokens.set(namespace, tenancy.token);
+  return !tenancy || firstTokens.get(namespace) === tenancy.token;
 }
 
 interface CachingGraph {
@@ -40,8 +52,8 @@ interface CachingGraph {
 let separatesCaches = false;
 
 /** Each graph uses its own cache, and ignores one in the config. No hook gets a graph that a node invokes, but all pass this method. */
-export function separateCaches(): void {
-  if (separatesCaches) return;
+export function separateCaches(run: RunContext): void {
+  if (usesPlainKeys(run) || separatesCaches) return;
   separatesCaches = true;
   const graphs = AnyGraph.prototype as Record<typeof START_METHOD, (...given: never[]) => unknown>;
   const stream = graphs[START_METHOD] as (input: unknown, config?: RunnableConfig) => unknown;

@@ -8,17 +8,41 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 from weakref import WeakKeyDictionary
 
 from ..errors import ConfigurationError, RunFailed
 from ..options import Fence
-from ..runs._tenancy import fence_of, is_in_progress, pool_run_in, tenancy_of
+from ..runs._tenancy import (
+    fence_in_context_of,
+    fence_of,
+    has_returned_before,
+    is_in_progress,
+    next_moment,
+    pool_run_in,
+    tenancy_of,
+)
 from ..runs.context import AsyncRunContext, RunContext, current_run
 
 State = TypeVar("State")
 Scope = TypeVar("Scope", bound="NamespaceScope[Any]")
 Store = TypeVar("Store", bound="ScopedStore")
+
+
+class _Creator(NamedTuple):
+    """The run of a pool that has created a store, as with ``namespace=run.namespace``."""
+
+    run: RunContext | AsyncRunContext
+    fence: Fence | None
+
+
+def _creator_in(namespace: str) -> _Creator | None:
+    run = current_run()
+    if run and run.pattern and run.namespace == namespace and is_in_progress(run):
+        return _Creator(run, fence_in_context_of(run))
+    # A queue or a thread has replaced the context. The lease of this run could be that of another thread.
+    run = pool_run_in(namespace)
+    return _Creator(run, tenancy_of(run)) if run else None
 
 
 class NamespaceScope(Generic[State]):
@@ -51,8 +75,9 @@ class NamespaceScope(Generic[State]):
         """The run that ``for_run`` has bound it to."""
         self._caller_namespace: Callable[[], str | None] | None = None
         """Set if a framework has injected the store."""
-        self._creator = pool_run_in(name)
-        """A run of this namespace that was in progress at the creation, as with ``namespace=run.namespace``."""
+        self._creator = _creator_in(name)
+        self._since = next_moment()
+        """The moment of the creation or the injection. A run that had ended by then only lends its context."""
         # Also for a pattern, so that invalid options are refused at once.
         self._state = create(name)
         self._by_run = WeakKeyDictionary[object, State]()
@@ -80,7 +105,7 @@ class NamespaceScope(Generic[State]):
         return self._fenced(self._state, fence) if fence else self._state
 
     def for_run(self: Scope, run: RunContext | AsyncRunContext) -> Scope:
-        """Returns the scope of the run's namespace, or this one if its namespace is not that of a pool's tenant.
+        """Returns the scope of the run's namespace, or this one if it is shared or has another namespace.
 
         Raises ``RunFailed`` if the run is outside the pattern, or would share the namespace with other tenants.
         """
@@ -88,7 +113,7 @@ class NamespaceScope(Generic[State]):
             state = self._state_for(run)
         else:
             self._refuse_other_tenant(run)
-            if self._is_shared or not run.pattern or not tenancy_of(run):
+            if self._is_shared or run.namespace != self._name or not tenancy_of(run):
                 return self
             state = self._state
         scope = self.bound_to(run.namespace, self._fenced(state, fence_of(run)))
@@ -106,6 +131,7 @@ class NamespaceScope(Generic[State]):
             return self
         scope = copy.copy(self)
         scope._caller_namespace = caller_namespace
+        scope._since = next_moment()
         return scope
 
     def bound_to(self: Scope, namespace: str, state: Any) -> Scope:
@@ -126,23 +152,39 @@ class NamespaceScope(Generic[State]):
         return self._by_run.setdefault(run, self._create(run.namespace)) if state is None else state
 
     def _fence_without_binding(self) -> Fence | None:
-        """An application may keep a store for each tenant, so the run that has created it fences no later run."""
-        run = current_run()
-        is_own = run is not None and run.namespace == self._name
-        creator = self._creator if self._creator and is_in_progress(self._creator) else None
-        if is_own and (creator is None or is_in_progress(run)):
-            return fence_of(run) if run.pattern and tenancy_of(run) else None
-        # A queue or a thread has replaced the context. The lease could be that of another thread of the tenant.
-        user = creator or (self._creator and pool_run_in(self._name))
-        if run and not user:
-            self._refuse_other_tenant(run)
-        return tenancy_of(user)
+        """An application may keep a store for each tenant, so a later run in its own context uses its own fence."""
+        run, creator = current_run(), self._creator
+        if creator and not (run and run.pattern):
+            # The caller may be outside the pool, so only a run in progress can fence it.
+            return tenancy_of(creator.run if is_in_progress(creator.run) else pool_run_in(self._name))
+        if run is None:
+            return None
+        if creator and self._works_for(creator, run):
+            return creator.fence
+        if run.namespace == self._name:
+            return fence_in_context_of(run)
+        self._refuse_other_tenant(run)
+        return None
+
+    def _works_for(self, creator: _Creator, run: RunContext | AsyncRunContext) -> bool:
+        """Whether a call in the context of ``run`` counts as a job of the creator in a shared queue."""
+        if has_returned_before(run, self._since):
+            return True
+        if run.namespace == self._name:
+            return is_in_progress(creator.run) and not is_in_progress(run)
+        return pool_run_in(self._name) is not None
 
     def _refuse_kept_store(self, caller_namespace: Callable[[], str | None]) -> None:
         if not self.bound_run or is_in_progress(self.bound_run):
             return
         run = current_run()
-        namespace = run.namespace if run else caller_namespace()
+        if run and not has_returned_before(run, self._since):
+            namespace: str | None = run.namespace
+        else:
+            namespace = caller_namespace()
+            # A long-lived task has both the context and the config of the run that has started it.
+            if run and namespace == run.namespace:
+                return
         if namespace not in (None, self._name):
             raise RunFailed(
                 f"the {self._subject} belongs to a run in {self._name!r} that has ended, "
@@ -166,13 +208,17 @@ class ScopedStore:
     _tenants: NamespaceScope[Any]
 
     def for_run(self: Store, run: RunContext | AsyncRunContext) -> Store:
-        """Returns this store for a run. In a pool, the result uses the run's namespace, in any thread or task.
+        """Returns this store for a run. With a pattern, the result uses the run's namespace, in any thread or task.
 
         Its writes are refused once that namespace was removed or rewound.
 
         Raises ``RunFailed`` if the run is outside the pattern, or would share a namespace with other tenants.
         """
         return self._with_scope(self._tenants.for_run(run))
+
+    def _for_handler(self: Store, run: RunContext | AsyncRunContext) -> Store:
+        """Like ``for_run``, for an adapter's handler. Outside pools, the application keeps getting its own instance."""
+        return self.for_run(run) if run.pattern or self._tenants.is_pattern else self
 
     def _with_scope(self: Store, scope: NamespaceScope[Any]) -> Store:
         if scope is self._tenants:

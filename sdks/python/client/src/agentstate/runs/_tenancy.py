@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
-from weakref import WeakSet
+from weakref import WeakKeyDictionary, WeakSet
 
 from ..options import Fence
 
@@ -19,6 +20,11 @@ _IN_PROGRESS: dict[object, RunContext | AsyncRunContext] = {}
 """The attempts whose handlers have not returned, by their leases. The newest one is last."""
 FINISHED: WeakSet[object] = WeakSet()
 """The leases of the attempts that have ended their runs, or are reporting that end."""
+_RETURNED: WeakKeyDictionary[object, int] = WeakKeyDictionary()
+"""The moments at which handlers have returned, by their leases."""
+_MOMENTS = count()
+_LATEST_TENANCIES: dict[str, Fence] = {}
+"""By namespace, the tenancy of the latest run that a worker of only that namespace has started."""
 
 
 class RunFence(NamedTuple):
@@ -40,18 +46,41 @@ def fence_of(run: RunContext | AsyncRunContext) -> Fence:
     return RunFence(tenancy.key, tenancy.token, run) if tenancy else run.lease
 
 
+def fence_in_context_of(run: RunContext | AsyncRunContext) -> Fence | None:
+    """Returns the fence of a store that is not bound, in the context of a run of its namespace.
+
+    Outside pools, a task that one run has started may write for all later runs, also for those after a rewind.
+    """
+    if not tenancy_of(run):
+        return None
+    latest = None if run.pattern or is_in_progress(run) else _LATEST_TENANCIES.get(run.namespace)
+    return RunFence(latest.key, latest.token, run) if latest else fence_of(run)
+
+
 @contextmanager
 def in_progress(run: RunContext | AsyncRunContext) -> Iterator[None]:
     """Surrounds the handler."""
     _IN_PROGRESS[run.lease] = run
+    if not run.pattern and run.tenancy:
+        _LATEST_TENANCIES[run.namespace] = run.tenancy
     try:
         yield
     finally:
+        _RETURNED[run.lease] = next_moment()
         del _IN_PROGRESS[run.lease]
 
 
 def is_in_progress(run: RunContext | AsyncRunContext) -> bool:
     return run.lease in _IN_PROGRESS
+
+
+def next_moment() -> int:
+    """Returns a number that is greater than all earlier ones."""
+    return next(_MOMENTS)
+
+
+def has_returned_before(run: RunContext | AsyncRunContext, moment: int) -> bool:
+    return _RETURNED.get(run.lease, moment) < moment
 
 
 def pool_run_in(namespace: str) -> RunContext | AsyncRunContext | None:

@@ -43,7 +43,7 @@ class Attempt:
             raise RunFailed(problem) if run.pattern else ValueError(problem)
         # This checks the store before the graph starts, because a tool would pass the error to the model.
         store = injected(graph.store, run) if isinstance(graph.store, AgentStateStore) else graph.store
-        if run.pattern:
+        if tenant_config(run):
             separate_caches()
         self._run = run
         self._modes = modes

@@ -16,11 +16,13 @@ Store = TypeVar("Store", bound=ScopedStore)
 
 # With the two underscores, LangGraph copies it into no metadata.
 _TENANT = "__agentstate_tenant"
+_FIRST_TOKENS: dict[str, int | str] = {}
+"""By namespace, the first tenancy that this process has served outside pools."""
 
 
 def injected(store: Store, run: RunContext | AsyncRunContext) -> Store:
     """Binds a store or a checkpointer that the nodes get. A library may keep it for the runs of other tenants."""
-    bound = store.for_run(run)
+    bound = store._for_handler(run)
     return bound._with_scope(bound._tenants.injected(_namespace_of_config))
 
 
@@ -32,11 +34,15 @@ def _namespace_of_config() -> str | None:
 
 def tenant_config(run: RunContext | AsyncRunContext | None) -> dict[str, str]:
     """Returns the entries of ``configurable`` that name the tenant, also in a thread without the run's context."""
-    if run is None or not run.pattern:
+    if run is None:
         return {}
     # A removal or a rewind changes the token, so no later run finds the earlier entries.
     tenancy = getattr(run, "tenancy", None)
-    return {_TENANT: f"{quote(run.namespace, safe='')}/{tenancy.token if tenancy else ''}/"}
+    token = tenancy.token if tenancy else ""
+    # Until then, the worker of one namespace shares the entries with calls outside runs, and with earlier releases.
+    if not run.pattern and (not tenancy or _FIRST_TOKENS.setdefault(run.namespace, token) == token):
+        return {}
+    return {_TENANT: f"{quote(run.namespace, safe='')}/{token}/"}
 
 
 @functools.cache

@@ -5,10 +5,32 @@ import { ConfigurationError, RunFailed } from '../../errors.js';
 import type { Fence } from '../../lease/fence.js';
 import { currentRun, type RunContext } from '../context.js';
 import { isPattern } from '../run.js';
-import { fenceOf, isInProgress, poolRunIn } from '../tenancy.js';
+import {
+  fenceInContextOf,
+  fenceOf,
+  hasReturnedBefore,
+  isInProgress,
+  nextMoment,
+  poolRunIn,
+} from '../tenancy.js';
 
 /** The namespaces whose state stays in memory. */
 const KEPT_NAMESPACES = 256;
+
+/** The run of a pool that has created a store, as with `namespace: run.namespace`. */
+interface Creator {
+  readonly run: RunContext;
+  readonly fence: Fence | undefined;
+}
+
+function creatorIn(namespace: string): Creator | undefined {
+  const current = currentRun();
+  if (current?.pattern !== undefined && current.namespace === namespace && isInProgress(current))
+    return { run: current, fence: fenceInContextOf(current) };
+  // A queue has replaced the context. The lease of this run could be that of another thread.
+  const run = poolRunIn(namespace);
+  return run && { run, fence: run.tenancy };
+}
 
 /** Options of {@link NamespaceScope}. */
 export interface NamespaceScopeOptions<State> {
@@ -30,8 +52,9 @@ export class NamespaceScope<State> {
   private readonly state: State;
   /** The least recently used namespace is first. */
   private readonly recent = new Map<string, { readonly state: State; readonly token: number | undefined }>();
-  /** A run of this namespace that was in progress at the creation, as with `namespace: run.namespace`. */
-  private readonly creator: RunContext | undefined;
+  private readonly creator: Creator | undefined;
+  /** The moment of the creation or the injection. A run that had ended by then only lends its async context. */
+  private since = nextMoment();
   private isBound = false;
   private binding: { readonly run: RunContext; readonly isInjected: boolean } | undefined;
 
@@ -43,7 +66,7 @@ export class NamespaceScope<State> {
   ) {
     // Also for a pattern, so that invalid options are refused at once.
     this.state = create(name);
-    this.creator = poolRunIn(name);
+    this.creator = creatorIn(name);
   }
 
   /** Whether it needs {@link NamespaceScope.forRun} before it can be used. */
@@ -72,13 +95,13 @@ export class NamespaceScope<State> {
   }
 
   /**
-   * Returns the scope of the run's namespace, or this one if its namespace is not that of a pool's tenant. Throws `RunFailed`
+   * Returns the scope of the run's namespace, or this one if it is shared or has another namespace. Throws `RunFailed`
    * if the run is outside the pattern, or would share the namespace with other tenants.
    */
   forRun(run: RunContext): NamespaceScope<State> {
     if (!this.isPattern) {
       this.refuseOtherTenant(run);
-      if (this.options.shared || run.pattern === undefined || !run.tenancy) return this;
+      if (this.options.shared || run.namespace !== this.name || !run.tenancy) return this;
     }
     const state = this.isPattern ? this.stateFor(run) : this.state;
     const scope = this.boundTo(run.namespace, this.options.fenced?.(state, fenceOf(run)) ?? state);
@@ -87,13 +110,15 @@ export class NamespaceScope<State> {
   }
 
   /**
-   * Returns this bound scope for a store that a framework passes to the application, which may keep it. After its run, the
-   * result is refused in the runs of other tenants.
+   * Like {@link NamespaceScope.forRun}, for a store that a framework passes to the application, which may keep it. After its
+   * run, the result is refused in the runs of other tenants. Outside pools, the application keeps getting its own instance.
    */
-  injected(): NamespaceScope<State> {
-    if (!this.binding) return this;
-    const scope = this.boundTo(this.name, this.state);
-    scope.binding = { ...this.binding, isInjected: true };
+  injected(run: RunContext): NamespaceScope<State> {
+    if (run.pattern === undefined && !this.isPattern) return this;
+    const scope = this.forRun(run);
+    if (scope === this) return this;
+    scope.binding = { run, isInjected: true };
+    scope.since = nextMoment();
     return scope;
   }
 
@@ -102,6 +127,7 @@ export class NamespaceScope<State> {
     const scope = new NamespaceScope(namespace, () => state, this.options);
     scope.isBound = true;
     scope.binding = this.binding;
+    if (this.binding) scope.since = this.since;
     return scope;
   }
 
@@ -133,21 +159,30 @@ export class NamespaceScope<State> {
     return this.isBound || this.options.shared ? undefined : this.fenceWithoutBinding();
   }
 
-  /** An application may keep a store for each tenant, so the run that has created it fences no later run. */
+  /** An application may keep a store for each tenant, so a later run in its own async context uses its own fence. */
   private fenceWithoutBinding(): Fence | undefined {
     const run = currentRun();
-    const creator = this.creator && isInProgress(this.creator) ? this.creator : undefined;
-    if (run?.namespace === this.name && (!creator || isInProgress(run)))
-      return run.pattern !== undefined && run.tenancy ? fenceOf(run) : undefined;
-    // A queue has replaced the context. The lease could be that of another thread of the tenant.
-    const user = creator ?? (this.creator && poolRunIn(this.name));
-    if (run && !user) this.refuseOtherTenant(run);
-    return user?.tenancy;
+    const { creator } = this;
+    // The caller may be outside the pool, so only a run in progress can fence it.
+    if (creator && run?.pattern === undefined)
+      return (isInProgress(creator.run) ? creator.run : poolRunIn(this.name))?.tenancy;
+    if (!run) return undefined;
+    if (creator && this.worksFor(creator, run)) return creator.fence;
+    if (run.namespace === this.name) return fenceInContextOf(run);
+    this.refuseOtherTenant(run);
+    return undefined;
+  }
+
+  /** Whether a call in the async context of `run` counts as a job of the creator in a shared queue. */
+  private worksFor(creator: Creator, run: RunContext): boolean {
+    if (hasReturnedBefore(run, this.since)) return true;
+    if (run.namespace === this.name) return isInProgress(creator.run) && !isInProgress(run);
+    return poolRunIn(this.name) !== undefined;
   }
 
   private refuseKeptStore(): void {
     const run = currentRun();
-    if (!run || run.namespace === this.name) return;
+    if (!run || run.namespace === this.name || hasReturnedBefore(run, this.since)) return;
     const { subject } = this.options;
     throw new RunFailed(
       `the ${subject} belongs to a run in "${this.name}" that has ended, but this run is in "${run.namespace}"; get the ${subject} again in each run, and create the objects that keep it, such as a memory manager, within the run`,

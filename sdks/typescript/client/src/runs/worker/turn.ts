@@ -9,7 +9,7 @@ import { type RunHandler, type StepRetry, withRun, type WorkerRunContext } from 
 import type { Driver, Reason } from '../attempt/driver.js';
 import { type AttemptEnd, isRefusedContent } from '../protocol/outbox.js';
 import type { ClaimedRun, Outcomes } from '../protocol/routes.js';
-import { attempts } from '../tenancy.js';
+import { attempts, noteReturn, noteStart } from '../tenancy.js';
 
 export type Handler = RunHandler<unknown, unknown, WorkerRunContext>;
 
@@ -150,14 +150,14 @@ export class Turn {
     const { attempt, driver } = this;
     const context = attempt.context();
     const call = async (): Promise<void> => {
-      attempts().inProgress.set(context.lease, context);
+      noteStart(context);
       try {
         driver.throwIfInterrupted();
         attempt.finish({ output: (await this.handler(context)) ?? null });
       } catch (error) {
         attempt.finish({ error });
       } finally {
-        attempts().inProgress.delete(context.lease);
+        noteReturn(context);
       }
     };
     this.handling = withTraceparent(this.claimed.trace, () => withRun(context, call));
