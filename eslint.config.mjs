@@ -62,6 +62,7 @@ const OUTSIDE_OF_JOBS = [
   'rewinds/rewind-requests',
   'runs/run-census',
   'snapshots/{checkpoint-verifier,peer-parts,requested-trim}',
+  'test-clock/test-clock',
   // Steps of a copy, for a request as well as for a job.
   'moves/{arrivals,row-client}',
   'reservations/{lent-room,log-copies,log-copy}',

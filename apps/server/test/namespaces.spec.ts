@@ -178,6 +178,8 @@ const OPERATORS_OTHER_VERBS = [
   ['POST', '/admin/trim-wal'],
   ['GET', '/admin/cluster'],
   ['GET', '/admin/jobs'],
+  ['GET', '/admin/clock'],
+  ['POST', '/admin/clock'],
   ['POST', '/admin/cluster/nodes'],
   ['DELETE', '/admin/cluster/nodes/x'],
   ['POST', '/admin/cluster/transfer-leader'],

@@ -172,6 +172,7 @@ describe('the OpenAPI document', () => {
     const called = OPERATIONS.map(([method, path]) => `${method.toUpperCase()} ${path}`);
     const others = [
       'GET /admin/dump',
+      ...['GET', 'POST'].map((method) => `${method} /admin/clock`),
       // A removal would refuse the writes of the later tests.
       ...['GET', 'POST'].map((method) => `${method} /admin/namespaces/{ns}/removal`),
       'POST /admin/namespaces/{ns}/reopen',

@@ -1,7 +1,9 @@
 // `@agentstate/server/testing`. Runs as dist/program/testing.js.
 import { spawn } from 'node:child_process';
+import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 
 export interface ServerOptions {
   /** Port of the API. By default, a free one. */
@@ -12,9 +14,21 @@ export interface ServerOptions {
   readonly env?: Readonly<Record<string, string>>;
 }
 
+export interface AdvanceOptions {
+  /** The longest wait for workers at each timer, in seconds of real time. Default 10. */
+  readonly waitSeconds?: number;
+  /** A token with `ADMIN`, if the node has a signing key. */
+  readonly token?: string;
+}
+
 export interface TestServer {
   /** The address of the API, such as `http://127.0.0.1:41234`. */
   readonly url: string;
+  /**
+   * Skips time, from timer to timer, and waits for the connected workers at each. Resolves with the new time of the node.
+   * The node needs `env: { TEST_CLOCK: 'true' }`.
+   */
+  readonly advance: (seconds: number, options?: AdvanceOptions) => Promise<Date>;
   /** Resolves when the node has ended and its temporary data is deleted. May be called more than once. */
   readonly stop: () => Promise<void>;
 }
@@ -58,5 +72,23 @@ export async function startServer({ port = 0, dataDir, env }: ServerOptions = {}
     if (child.kill('SIGTERM')) for (const handle of handles) handle.ref();
     return ended;
   };
-  return { url: (JSON.parse(line) as Pick<TestServer, 'url'>).url, stop };
+  const { url } = JSON.parse(line) as Pick<TestServer, 'url'>;
+  return { url, advance: (seconds, options) => advance(url, seconds, options), stop };
+}
+
+/** Uses no `fetch`, which tests often replace, and which gives up after five minutes. */
+async function advance(
+  url: string,
+  seconds: number,
+  { waitSeconds, token }: AdvanceOptions = {},
+): Promise<Date> {
+  const headers = { 'content-type': 'application/json', ...(token && { authorization: `Bearer ${token}` }) };
+  const response = await new Promise<IncomingMessage>((resolve, reject) => {
+    request(`${url}/admin/clock`, { method: 'POST', headers, agent: false }, resolve)
+      .on('error', reject)
+      .end(JSON.stringify({ advance_seconds: seconds, wait_seconds: waitSeconds }));
+  });
+  const { now, detail } = (await json(response)) as { readonly now?: string; readonly detail?: string };
+  if (now === undefined) throw new Error(`The clock did not advance: ${detail}`);
+  return new Date(now);
 }

@@ -130,6 +130,7 @@ export {
   nextFirstQueue,
   queueSignals,
 } from './runs/free-queues';
+export { expiringLeases, firstDueThreads, leasedRun, nextTimerMs } from './runs/pending-work';
 export { ORDERS } from './runs/runs-commit';
 export { hasRunIndex } from './runs/index-backfill';
 export { NO_AGENT } from './rows/run-index';

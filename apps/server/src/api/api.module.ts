@@ -2,6 +2,7 @@ import { Module } from '@nestjs/common';
 import { BatchModule } from './batch/batch.module';
 import { CallsModule } from './calls/calls.module';
 import { ClaimsModule } from './claims/claims.module';
+import { ClockModule } from './clock/clock.module';
 import { ClusterModule } from './cluster/cluster.module';
 import { DeletionsModule } from './deletions/deletions.module';
 import { ErasuresModule } from './erasures/erasures.module';
@@ -51,6 +52,7 @@ import { WatchModule } from './watch/watch.module';
     HealthModule,
     ClusterModule,
     JobsModule,
+    ClockModule,
     NamespaceSettingsModule,
     SnapshotsModule,
     RolesModule,

@@ -33,6 +33,7 @@ export function readConfig(environment: NodeJS.ProcessEnv, openFiles = MOST_OPEN
     region: read('REGION') ?? self?.region ?? 'local',
     nodeId,
     devMode,
+    hasTestClock: read('TEST_CLOCK') ?? false,
     httpHost: read('HTTP_HOST') ?? (devMode ? '127.0.0.1' : '0.0.0.0'),
     devHosts: read('DEV_HOSTS') ?? [],
     httpPort: read('HTTP_PORT') ?? 8080,
@@ -251,6 +252,7 @@ function tlsFiles(read: Read, prefix: '' | 'PEER_'): TlsFiles | undefined {
 const MIN_SHARD_BYTES = 384 * 1_048_576;
 
 function checkTogether(config: ServerConfig): void {
+  if (config.hasTestClock) checkTestClock(config);
   if (config.isOpen && !isLoopback(config.httpHost) && config.devHosts.length === 0) {
     throw new StartError(
       `HTTP_HOST=${config.httpHost} would expose a server without a signing key to the network. Set CAP_KEY_ACTIVE. ` +
@@ -273,6 +275,17 @@ function checkTogether(config: ServerConfig): void {
       `ADMIN_PORT must differ from HTTP_PORT (${config.httpPort}). Example: ADMIN_PORT=9090`,
     );
   }
+}
+
+function checkTestClock({ devMode, clusterNodes, clusterJoin, shards }: ServerConfig): void {
+  if (!devMode)
+    throw new StartError(
+      'TEST_CLOCK=true is only for tests. Remove it, or set DEV_MODE=true on a test node.',
+    );
+  if (clusterNodes.length > 1 || clusterJoin.length > 0 || shards > 1)
+    throw new StartError(
+      'TEST_CLOCK=true needs a lone node with one shard. Remove it, or remove CLUSTER_NODES, CLUSTER_JOIN and SHARDS.',
+    );
 }
 
 function erasures(read: Read): Pick<ServerConfig, 'erasureRoundsPerDay' | 'erasureReaderWaitSeconds'> {

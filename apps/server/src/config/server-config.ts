@@ -44,6 +44,7 @@ export interface ServerConfig {
   readonly region: string;
   readonly nodeId: string;
   readonly devMode: boolean;
+  readonly hasTestClock: boolean;
   readonly httpHost: string;
   /** Host names accepted by a server without keys, in addition to those of loopback. */
   readonly devHosts: readonly string[];

@@ -27,6 +27,7 @@ export const VARIABLES = {
   CAP_AUDIENCE: forms.claim('audience', 'agentstate-production'),
   OIDC_ISSUERS: forms.issuers,
   DEV_MODE: forms.flag,
+  TEST_CLOCK: forms.flag,
   DEV_HOSTS: forms.list(forms.host),
   NODE_ID: forms.name('a node id', 'node-1'),
   PEER_HOST: forms.host,

@@ -73,6 +73,11 @@ export async function connectPeers(context: NodeContext): Promise<PeerNetwork> {
   }
   const clustered =
     isClustered(config) || quarantine.peers !== undefined || (known !== undefined && hasOtherNodes(known));
+  if (clustered && config.hasTestClock) {
+    throw new StartError(
+      `TEST_CLOCK=true needs a lone node, but DATA_DIR=${config.dataDir} belongs to a cluster. Remove it, or choose another folder.`,
+    );
+  }
   const peers =
     clustered || shards.own > 0
       ? await openLinks(context, known, shards.start?.peers.ownSecret)

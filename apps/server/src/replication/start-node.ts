@@ -26,6 +26,7 @@ import {
   type NodeContext,
   type PeerNetwork,
 } from './peer-network';
+import { openSkippedTime } from './skipped-time-file';
 
 /**
  * Starts the node with its stored data, and returns its engine. A member of a cluster replaces a corrupt log first.
@@ -70,6 +71,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
       ...defaultSettings(config),
       balancer: config.balancer,
       clock: SYSTEM_CLOCK,
+      testClock: config.hasTestClock ? await openSkippedTime(config.dataDir) : undefined,
       random: SYSTEM_RANDOM,
       backups: context.backups,
       derived: context.derived,

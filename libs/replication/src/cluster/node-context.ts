@@ -10,6 +10,7 @@ import type { DamagedGroups } from '../group/damaged-groups';
 import type { Driver } from '../group/driver';
 import type { Replica } from '../group/replica';
 import type { ReplicaHost } from '../group/replica-host';
+import type { SkippingClock } from '../group/skipping-clock';
 import type { Jobs } from '../jobs/jobs';
 import type { PeerService } from '../peers/peer-service';
 import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
@@ -30,6 +31,7 @@ export interface NodeContext {
   readonly region: string;
   readonly clock: Clock;
   readonly time: TrustedClock;
+  readonly logClock: SkippingClock;
   readonly random: Random;
   readonly digest: Digest;
   readonly log: LogStore;

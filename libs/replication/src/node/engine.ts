@@ -24,6 +24,7 @@ import type { RemovalOperations } from '../features/removals/removals';
 import type { Reopenings } from '../features/reopening/reopenings';
 import type { SearchOperations } from '../features/search/search-part';
 import type { SnapshotOperations } from '../features/snapshots/snapshot-operations';
+import type { TestClockOperations } from '../features/test-clock/test-clock-part';
 import type { TimeOperations } from '../features/time/time-part';
 import type { TriggerOperations } from '../features/triggers/triggers-part';
 import type { Jobs } from '../jobs/jobs';
@@ -68,6 +69,7 @@ export interface Engine {
   /** The highest level of commands that every node of the cluster supports. */
   readonly commandLevel: number;
   readonly time: TimeOperations;
+  readonly testClock?: TestClockOperations | undefined;
   /**
    * Resolves after the command is committed by a quorum, synced to its disks and applied here. Rejects with a
    * `StateError`: `no_leader`, `overloaded`, `storage_full` or `draining` if nothing was written, `timeout` if the

@@ -40,6 +40,7 @@ import { entryName } from '../group/entry-name';
 import { LostEntriesGuard } from '../group/lost-entries';
 import type { Replica } from '../group/replica';
 import { ReplicaHost } from '../group/replica-host';
+import { SkippingClock } from '../group/skipping-clock';
 import { Jobs } from '../jobs/jobs';
 import { PeerService } from '../peers/peer-service';
 import { Outbox } from '../peers/raft-frame';
@@ -157,6 +158,7 @@ export class NodeCore implements NodePart {
     const patienceMs = leaderPatienceMs(this.settings);
     const directory = new Directory(founders, identity.homeGroups, identity.name);
     const time = new TrustedClock({ ...this.settings, members: () => this.book.members() });
+    const clocks = { time, logClock: new SkippingClock(time) };
     const admission = new Admission(clock, observer.waits);
     const driver = this.newDriver(admission);
     const damaged = this.newDamagedGroups();
@@ -203,8 +205,8 @@ export class NodeCore implements NodePart {
       ...this.newDiskAccount(driver),
       ...this.newDownloads(directory),
       admission,
-      time,
-      host: this.newHost(driver, directory, damaged, time),
+      ...clocks,
+      host: this.newHost(driver, directory, damaged, clocks),
       building: this.building,
       damaged,
       copyState: (group, from, into) => this.receiver.copy(group, from, into),
@@ -317,7 +319,7 @@ export class NodeCore implements NodePart {
     driver: Driver,
     directory: Directory,
     damaged: DamagedGroups,
-    time: TrustedClock,
+    { time, logClock }: Pick<NodeContext, 'time' | 'logClock'>,
   ): ReplicaHost {
     const { identity, log, stores, clock, digest, random, raft, replicaLimits, tracer, observer } =
       this.settings;
@@ -337,7 +339,7 @@ export class NodeCore implements NodePart {
       replica: {
         tracer,
         clock,
-        time,
+        time: logClock,
         random,
         raft: { ...raft, hasBacklogRoom: (member) => this.settings.network.hasBulkRoom?.(member) ?? true },
         digest,

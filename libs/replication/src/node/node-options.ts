@@ -26,6 +26,7 @@ import type { TimeObserver } from '../features/time/time-part';
 import type { ReplicaLimits } from '../group/replica-settings';
 import type { WriteTracer } from '../group/write-tracer';
 import type { Jobs } from '../jobs/jobs';
+import type { SkippedTimeStore } from '../features/test-clock/test-clock';
 import type { Clock, LogStore, Network, Random, StateStores } from '../ports';
 import type { BalancerMode } from '../protocol/balance-reports';
 import type { HeavyCaller } from '../protocol/node-status';
@@ -75,6 +76,8 @@ export interface NodeOptions {
   readonly watchObserver: WatchObserver;
   /** Largest offset of this node's clock from the time of a majority; beyond it the node doesn't lead. */
   readonly maxClockOffsetMs: number;
+  /** Gives a lone node a test clock. */
+  readonly testClock?: SkippedTimeStore | undefined;
   readonly historyRetentionMs: number;
   readonly historyRetentionCommits: number;
   /** Maximum size of the history of each namespace without a setting of its own. */

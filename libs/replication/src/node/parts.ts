@@ -34,6 +34,7 @@ import { runMetricsPart, type RunMetricsPart } from '../features/runs/run-metric
 import { type SearchOperations, searchPart } from '../features/search/search-part';
 import { type SnapshotsPart, snapshotsPart } from '../features/snapshots/snapshots-part';
 import { streamsPart } from '../features/streams/streams-part';
+import { type TestClockOperations, testClockPart } from '../features/test-clock/test-clock-part';
 import { type TimeOperations, timePart } from '../features/time/time-part';
 import { type TriggerOperations, triggersPart } from '../features/triggers/triggers-part';
 import { electionTimeoutMs, type NodeOptions, type NodeTuning } from './node-options';
@@ -44,6 +45,7 @@ export interface Features {
   /** The requests that features offer to the server. */
   readonly operations: {
     readonly time: TimeOperations;
+    readonly testClock: TestClockOperations | undefined;
     readonly access: AccessPart['operations'];
     readonly backupHistories: BackupHistories;
     readonly namespaces: NamespacesPart['operations'];
@@ -93,9 +95,12 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
   new StateReopening(context);
   addIndexing(context, settings, reservations.copies, reviews);
   const repair = repairPart(context, settings, snapshots.operations);
+  const testClock = testClockPart(context, settings.testClock, () => triggers.operations.settle());
   const forMoves = { namespaces: namespaces.operations, snapshots: snapshots.operations };
   return {
     parts: [
+      // Before the guards of the time, and before the stages that delay commands.
+      testClock,
       time,
       access,
       backupHistories,
@@ -131,6 +136,7 @@ export function featuresOf(context: NodeContext, settings: NodeOptions & NodeTun
     ],
     operations: {
       time: time.operations,
+      testClock: testClock.operations,
       access: access.operations,
       backupHistories: backupHistories.operations,
       namespaces: namespaces.operations,

@@ -27,6 +27,7 @@ export function replicatedEngine(
     search: operations.search,
     cluster: admin,
     time,
+    testClock: operations.testClock,
     access,
     backupHistories: operations.backupHistories,
     namespaces,

@@ -35,6 +35,7 @@ const RELEASE_WITHIN_MS = 1_000;
 const RATE_LIMITED_MS = 250;
 
 type ClaimFields = Omit<ClaimDto, 'filter' | 'fair'>;
+type ClaimTerms = Pick<ClaimRequest, 'waitMs' | 'owner' | 'runs'>;
 
 const CLAIM_OPERATIONS = ['LEASE', 'GET'] as const;
 const WORKER_NEEDS = { operations: [...CLAIM_OPERATIONS, 'PUT'] } as const;
@@ -78,7 +79,7 @@ export class ClaimsService {
     const needs = runs ? WORKER_NEEDS : { operations: CLAIM_OPERATIONS, writesRuns: mayMatchRuns(filter) };
     return this.forClient(
       request,
-      { needs, waitMs: claim.waitMs },
+      { needs, claim },
       {
         take: (signal) => this.request(request, reply, claim, signal),
         giveBack: (done) => this.release(claim, done.replayed ? [] : done.results),
@@ -109,7 +110,7 @@ export class ClaimsService {
     const needs = { ...WORKER_NEEDS, patterns };
     return this.forClient(
       request,
-      { needs, waitMs: claim.waitMs },
+      { needs, claim },
       {
         take: (signal) =>
           this.engine.pools.claim({ ...claim, allowanceOf }, { ...writeOptions(request.access), signal }),
@@ -138,7 +139,7 @@ export class ClaimsService {
     const claim = { ns, filter, ...terms, limit, isFair: true, runs };
     const outcome = await this.forClient(
       request,
-      { needs: { ...WORKER_NEEDS, patterns }, waitMs: claim.waitMs },
+      { needs: { ...WORKER_NEEDS, patterns }, claim },
       {
         take: (signal) => this.request(request, reply, claim, signal),
         giveBack: (done) => this.release(claim, done.replayed ? [] : done.results),
@@ -150,7 +151,7 @@ export class ClaimsService {
   /** Ends the wait of a claim, and gives its objects back, if the client disconnects or loses a permission. */
   private async forClient<Claimed>(
     request: ApiRequest,
-    { needs, waitMs }: { readonly needs: Needs; readonly waitMs: number },
+    { needs, claim: { waitMs, owner, runs } }: { readonly needs: Needs; readonly claim: ClaimTerms },
     claim: { take(signal: AbortSignal): Promise<Claimed>; giveBack(claimed: Claimed): Promise<unknown> },
   ): Promise<Claimed | undefined> {
     const revoked = waitMs > 0 ? this.authorizer.whileAuthorized(request, needs) : undefined;
@@ -160,6 +161,8 @@ export class ClaimsService {
     const end = (): void => ended.abort('ended');
     request.bodySource.whenDropped(end);
     revoked?.addEventListener('abort', end);
+    const patterns = needs.patterns ?? [{ text: request.access.ns, isPrefix: false }];
+    const endClaim = runs && this.engine.testClock?.workers.claimBegan({ patterns, owner, waitMs, runs });
     try {
       const claimed = await claim.take(ended.signal);
       if (!ended.signal.aborted) return claimed;
@@ -168,6 +171,7 @@ export class ClaimsService {
       return undefined;
     } finally {
       leave?.();
+      endClaim?.(ended.signal.aborted);
     }
   }
 

@@ -189,7 +189,10 @@ export class PermitsController {
       );
     this.authorizer.requireOperations(access, WORKER_OPERATIONS);
     const permit = randomBytes(16).toString('hex');
-    const nowSeconds = Math.floor(this.engine.time.nowMs() / 1_000);
+    // Tokens expire in real time.
+    const nowSeconds = Math.floor(
+      (this.engine.time.nowMs() - (this.engine.testClock?.skippedMs ?? 0)) / 1_000,
+    );
     const ttl = Math.max(1, Math.min(body.ttl, Math.floor(capability.expiresAtSeconds) - nowSeconds));
     const restriction = { ns: [ns, ...(body.grants ?? [])], exp: nowSeconds + ttl, permit: [ns, permit] };
     const token = derived(splitToken(await derivableToken(request, this.store)), restriction);

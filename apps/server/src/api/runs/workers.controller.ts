@@ -18,12 +18,13 @@ import {
   stringifyExactJson,
   TENANCY_KEY,
 } from '#contracts';
-import type { Caller, PoolClaimed } from '#replication';
+import type { Caller, Engine, PoolClaimed } from '#replication';
 import { StoredRun } from '#state-machine';
 import { type Access, bodyTooLarge, type CapabilityOperation } from '../../auth';
 import { SERVER_CONFIG, type ServerConfig } from '../../config';
 import { invalidField, STATUS_TABLE } from '../../http/errors';
 import type { ApiReply, ApiRequest, HttpRequest } from '../../pipeline';
+import { ENGINE } from '../../replication';
 import { ClaimDto } from '../claims/claim.dto';
 import { ClaimsService } from '../claims/claims.service';
 import { LeaseView } from '../leases/leases.controller';
@@ -69,6 +70,12 @@ const WAKES_HEADER = {
   name: 'Run-Wakes',
   description: '1 if the worker supports receive and triggers. Others get no run that needs those',
   example: '1',
+};
+
+const TEST_CLOCK_MS = {
+  required: false,
+  example: 1_799_053_200_000,
+  description: 'The time of the node in milliseconds since 1970, if it has a test clock',
 };
 
 class ClaimRunsDto extends PickType(ClaimDto, ['owner', 'ttl', 'limit', 'wait_seconds']) {
@@ -178,6 +185,9 @@ class ClaimedRunView extends JournalView {
     description: 'A fence for writes, which holds until the namespace is removed or rewound',
   })
   tenancy?: Fence;
+
+  @ApiProperty(TEST_CLOCK_MS)
+  test_clock_ms?: number;
 }
 
 class ReportedView {
@@ -200,6 +210,9 @@ class ReportedView {
 
   @ApiProperty({ type: [Object], required: false, example: [], description: 'The result of its take' })
   messages?: unknown;
+
+  @ApiProperty(TEST_CLOCK_MS)
+  test_clock_ms?: number;
 }
 
 interface Claimed {
@@ -215,6 +228,7 @@ interface Claimed {
 export class WorkersController {
   constructor(
     @Inject(SERVER_CONFIG) private readonly config: ServerConfig,
+    @Inject(ENGINE) private readonly engine: Engine,
     private readonly claims: ClaimsService,
     private readonly writes: EngineWrites,
     private readonly reads: RunReads,
@@ -343,7 +357,8 @@ export class WorkersController {
         report,
         ...(results[index] as CallResult),
       }));
-      for (const { at, outcome } of outcomes) views[at] = viewOf(outcome);
+      for (const { at, outcome } of outcomes)
+        views[at] = { ...viewOf(outcome), test_clock_ms: this.engine.testClock?.nowMs() };
       pending = new Map(
         outcomes.filter(({ outcome }) => outcome.kind === 'skipped').map(({ at, report }) => [at, report]),
       );
@@ -408,10 +423,11 @@ export class WorkersController {
     const isListening = run.listener !== undefined && run.stay?.token === lease.token;
     const listener = isListening ? `"listener":${JSON.stringify(run.listener)},` : '';
     const suspect = run.value('suspect') === true ? '"suspect":true,' : '';
+    const clock = this.engine.testClock ? `"test_clock_ms":${this.engine.testClock.nowMs()},` : '';
     const fence = tenancy ? `"tenancy":${JSON.stringify(tenancy)},` : '';
     // The same rules have brought the tenancy and messages. If a proxy drops the header, no worker could continue the run.
     const receives = tenancy && supportsWakes(headers) ? '"can_receive":true,' : '';
-    return `{"run":${runJson(run)},${listener}${suspect}${fence}${receives}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
+    return `{"run":${runJson(run)},${listener}${suspect}${fence}${receives}${clock}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
   }
 }
 

@@ -11,9 +11,9 @@ export interface TimeObserver {
 }
 
 export interface TimeOperations {
-  /** The trusted clock, in milliseconds since 1970. */
+  /** The trusted clock, in milliseconds since 1970, plus the time that a test clock has skipped. */
   nowMs(): number;
-  /** Like `nowMs`, but includes a step forward that the node may still follow on its own. */
+  /** The trusted clock, including a step forward that the node may still follow on its own. */
   latestMs(): number;
   /** The newest time of this node's logs. It is later than `nowMs` if a future time was stored. */
   logMs(): number;
@@ -24,14 +24,14 @@ export interface TimeOperations {
 
 /** Drives the trusted clock, raises its alarms, and transfers leadership away from a node whose wall clock is off. */
 export function timePart(
-  { time, driver, isOpened }: NodeContext,
+  { time, logClock, driver, isOpened }: NodeContext,
   { observer, maxClockOffsetMs }: { readonly observer: TimeObserver; readonly maxClockOffsetMs: number },
 ): NodePart & { readonly operations: TimeOperations } {
   const operations: TimeOperations = {
-    nowMs: () => time.nowMs(),
+    nowMs: () => logClock.nowMs(),
     latestMs: () => time.latestMs(),
     logMs: () => newestLogTimeMs(driver),
-    logAheadMs: () => (time.isSet ? Math.max(0, newestLogTimeMs(driver) - time.nowMs()) : 0),
+    logAheadMs: () => (time.isSet ? Math.max(0, newestLogTimeMs(driver) - logClock.nowMs()) : 0),
     wallAheadMs: () => time.deviationMs(),
   };
   const raised = { clockOff: false, logTimeAhead: false };

@@ -2,22 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 import pytest
 
-from ._server import start
+from ._server import Server, start
 
 if TYPE_CHECKING:
     from agentstate import Client
 
 
 @pytest.fixture
-def agentstate_url() -> Iterator[str]:
+def _agentstate_node(request: pytest.FixtureRequest) -> Iterator[Server]:
+    has_test_clock = "agentstate_advance" in request.fixturenames
+    with start(env={"TEST_CLOCK": "true"} if has_test_clock else None) as server:
+        yield server
+
+
+@pytest.fixture
+def agentstate_url(_agentstate_node: Server) -> str:
     """The URL of an empty AgentState node that belongs to this test."""
-    with start() as server:
-        yield server.url
+    return _agentstate_node.url
+
+
+@pytest.fixture
+def agentstate_advance(_agentstate_node: Server) -> Callable[..., datetime]:
+    """``Server.advance`` of the node at ``agentstate_url``, which gets a test clock."""
+    return _agentstate_node.advance
 
 
 @pytest.fixture

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import http.client
 import json
 import os
 import selectors
 import subprocess
 import tempfile
 from collections.abc import Mapping
+from contextlib import closing
+from datetime import datetime, timedelta
+from urllib.parse import urlsplit
 
 from ._launch import ServerStartError, command
 
@@ -25,6 +29,28 @@ class Server:
         """The address of the API, such as ``http://127.0.0.1:41234``."""
         self._process = process
         self._owner = os.getpid()
+
+    def advance(
+        self, seconds: float | timedelta, *, wait_seconds: float | None = None, token: str | None = None
+    ) -> datetime:
+        """Skips time, from timer to timer, and waits for the connected workers at each. Returns the node's new time.
+
+        The node needs ``env={"TEST_CLOCK": "true"}``. ``wait_seconds`` limits each wait in real time (default 10).
+        A node with a signing key needs a ``token`` with ``ADMIN``. Raises `RuntimeError` if the node refuses.
+
+        The call blocks. If the worker runs in the same event loop, use ``await asyncio.to_thread(server.advance, 60)``.
+        """
+        skipped = seconds.total_seconds() if isinstance(seconds, timedelta) else seconds
+        body = json.dumps({"advance_seconds": skipped, "wait_seconds": wait_seconds})
+        headers = {"Content-Type": "application/json"}
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
+        with closing(http.client.HTTPConnection(urlsplit(self.url).netloc)) as connection:
+            connection.request("POST", "/admin/clock", body, headers)
+            response = json.load(connection.getresponse())
+        if "now" not in response:
+            raise RuntimeError(f"The clock did not advance: {response['detail']}")
+        return datetime.fromisoformat(response["now"].replace("Z", "+00:00"))
 
     def stop(self) -> None:
         """Stops the node and deletes its temporary data. Does nothing the second time, or in a forked process."""

@@ -181,6 +181,8 @@ export interface RunContext<Input = unknown> {
   readonly hold: <Result>(work: () => Result | Promise<Result>) => Promise<Result>;
   /** See {@link WorkerRunContext.receive}. A worker always sets it. */
   readonly receive?: WorkerRunContext<Input>['receive'];
+  /** See {@link WorkerRunContext.now}. A worker always sets it. */
+  readonly now?: () => Date;
   /** See {@link WorkerRunContext.spawn}. A worker always sets it. */
   readonly spawn?: (branch: () => unknown) => void;
   /** For frameworks: sets their hook. Call it at the start of the handler. */
@@ -217,6 +219,11 @@ export interface WorkerRunContext<Input = unknown> extends RunContext<Input> {
     name: string,
     options?: ReceiveOptions,
   ) => Promise<RunMessage<Message>[]>;
+  /**
+   * Returns the present time: that of the node if it has a test clock, and otherwise that of this machine. A replay gets a
+   * later time, so call it within `once` if the next steps depend on it.
+   */
+  readonly now: () => Date;
   /** Starts a parallel branch. Its error fails the attempt, and the end of the handler ends it. */
   readonly spawn: (branch: () => unknown) => void;
 }

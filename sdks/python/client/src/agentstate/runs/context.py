@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any, cast
 
 from typing_extensions import Unpack
@@ -113,6 +113,13 @@ class _Context:
         """The names of the effects and children that earlier attempts have stored, and this one has not called yet."""
         with self._attempt.lock:
             return self._attempt.journal.unreached_effects
+
+    def now(self) -> datetime:
+        """Returns the present time in UTC: that of the node if it has a test clock, and otherwise that of this machine.
+
+        A replay gets a later time, so call it within ``once`` if the next steps depend on it.
+        """
+        return self._attempt.reports.clock.now()
 
     def raise_if_interrupted(self) -> None:
         """Raises ``RunInterrupted`` if the caller must end. ``emit`` and ``once`` call it."""

@@ -203,6 +203,7 @@ export class Attempt {
         this.wait(placeOf('question', name), (id) =>
           waits.ask(id, name, data ?? null, options),
         ) as Promise<never>,
+      now: () => reports.clock.now(),
       answerOf: (name) => waits.answerOf(name),
       sleep: (name, seconds) => this.sleep(name, seconds),
       call: (name, input, options) =>

@@ -2,6 +2,7 @@
 import { ApiError, apiError } from '../../errors.js';
 import { isTransient } from '../../transport/sender.js';
 import { wellFormedJson } from '../../unicode.js';
+import { RunClock } from './clock.js';
 import type { ClaimedRun, Reported, RunRoutes, StoredQuestion, StoredResult } from './routes.js';
 import type { OutputEvent, RunEvent, RunMessage } from '../run.js';
 
@@ -77,6 +78,7 @@ export class Reports {
   suspects = 0;
   /** Whether `max_running` has kept the run idle at its last `stay`. */
   isHeldBack = false;
+  readonly clock: RunClock;
   private readonly waiting: Item[] = [];
   private waitingCharacters = 0;
   private sent: readonly Item[] = [];
@@ -90,7 +92,9 @@ export class Reports {
     private readonly outbox: Outbox,
     readonly claimed: ClaimedRun,
     private readonly interrupt: (reason: 'stopped' | 'lost') => void,
-  ) {}
+  ) {
+    this.clock = new RunClock(claimed.test_clock_ms);
+  }
 
   get isReady(): boolean {
     return this.sent.length === 0 && this.waiting.length > 0;
@@ -195,6 +199,7 @@ export class Reports {
 
   accepted(response: Reported): void {
     const { stopping, held_back: isHeldBack = false } = response;
+    this.clock.follow(response.test_clock_ms);
     if (this.sent.some(({ field }) => field === 'stay')) this.isHeldBack = isHeldBack;
     this.seq += 1;
     for (const { onResponse, resolve } of this.settled()) {

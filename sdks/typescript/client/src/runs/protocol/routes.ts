@@ -204,6 +204,8 @@ export interface ClaimedRun extends JournalPage {
   readonly lease: Lease;
   /** Absent on servers of 0.4.0, and during their upgrade. */
   readonly tenancy?: Fence;
+  /** The time of a node with a test clock. */
+  readonly test_clock_ms?: number;
   /** An attempt of the claim was abandoned. Its node may still withdraw the run, so the worker must decline it. */
   readonly isInDoubt: boolean;
 }
@@ -242,6 +244,7 @@ export type Reported = Problem & {
   readonly stopping?: boolean;
   readonly held_back?: boolean;
   readonly messages?: RunMessage[];
+  readonly test_clock_ms?: number;
 };
 
 type Sending = Partial<

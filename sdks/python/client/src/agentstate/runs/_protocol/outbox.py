@@ -16,6 +16,7 @@ from ..._retries.attempts import backoff, is_transient
 from ...errors import ApiError, api_error
 from .._jobs import Flag, Job, Timers
 from .gate import Gate
+from .clock import RunClock
 from .routes import ClaimedRun, Routes
 
 # The longest time that output waits for other output, if no handler waits for it.
@@ -73,6 +74,8 @@ class Reports:
         self.lock = outbox.lock
         self.together = outbox.together
         self.refusals: list[Exception] = []
+        self.clock = RunClock()
+        self.clock.follow(claimed.fields.get("test_clock_ms"))
         self.is_urgent = False
         self.is_held_back = False
         """The last accepted report has left the run idle, because its namespace has reached ``max_running``."""
@@ -362,6 +365,7 @@ class Outbox:
                 if isinstance(outcome, Exception):
                     reports.refused(outcome, len(senders) == 1)
                 elif outcome[at]["status"] == 200:
+                    reports.clock.follow(outcome[at].get("test_clock_ms"))
                     reports.accepted(outcome[at])
                 else:
                     reports.refused(api_error(outcome[at]), True)
