@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import random
+import subprocess
 import sys
 import threading
 import uuid
 from collections import Counter
 from contextlib import contextmanager
+from unittest import mock
 
 import pytest
-from nodes import until
+from nodes import ROOT, until
 from serving import DEADLINE, ended, pool
 
 import agentstate
 from agentstate._concurrency.runtimes import complete, result_of
 from agentstate.runs._jobs import Flag
+from agentstate.runs._protocol.outbox import Reports
 from agentstate.runs._protocol.routes import ClaimedRun, Routes
 
 DAY = 86_400
@@ -259,6 +263,39 @@ def test_the_next_call_inherits_the_messages_of_a_cancelled_take(chat, slow_take
     assert chat.errors == []
 
 
+@staying_or_replayed
+def test_a_call_directly_after_the_cancellation_inherits_its_messages(chat, slow_take, stay):
+    chat.say("mine")
+
+    async def handle(run):
+        task = asyncio.ensure_future(run.receive("first"))
+        await (asyncio.sleep(0) if slow_take.committed.is_set else slow_take.committed.wait(True))
+        task.cancel()
+        slow_take.released.set()
+        return [await inputs(run, "second", timeout_seconds=2), await run.ask("ok")]
+
+    with chat.served(handle, stay=stay):
+        chat.approve()
+        assert chat.output() == [["mine"], True]
+
+
+@staying_or_replayed
+@pytest.mark.parametrize("moment", ["before", "during"])
+def test_the_next_attempt_gets_the_messages_after_an_uncaught_timeout(chat, slow_take, stay, moment):
+    chat.say("mine")
+
+    async def handle(run):
+        if run.attempt > 1:
+            return await inputs(run, "next", timeout_seconds=0) + await inputs(run, "next", timeout_seconds=0)
+        if moment == "before":
+            slow_take.committed.set()
+        await slow_take.cancel(run.receive("next", timeout_seconds=0))
+        raise asyncio.TimeoutError
+
+    with chat.served(handle, stay=stay):
+        assert chat.output() == ["mine"]
+
+
 def test_a_handler_that_returns_after_a_cancelled_take_is_replayed(chat, slow_take):
     chat.say("mine")
 
@@ -364,6 +401,63 @@ def test_a_plain_function_of_an_asynchronous_handler_receives_in_its_thread(chat
         assert chat.output() == ["one"]
 
 
+@either
+def test_a_replay_without_time_left_repeats_the_rounds(chat, kind):
+    async def handle(run):
+        seconds = 0 if run.attempt > 1 else DAY
+        first = await inputs(run, "next", topic="none", timeout_seconds=min(seconds, 0.01))
+        await result_of(run.ask("ok"))
+        second = await inputs(run, "next", timeout_seconds=seconds)
+        if run.attempt == 1:
+            chat.say("late", topic="none")
+            raise ConnectionError("the model is down")
+        return [first, second]
+
+    take_messages = Reports.take_messages
+    withdrawn = chat.say("withdrawn")
+
+    def take_after_stop(reports, take):
+        with agentstate.Client(chat.url) as client:
+            client.runs(chat.name).stop(withdrawn.id)
+        return take_messages(reports, take)
+
+    with mock.patch.object(Reports, "take_messages", take_after_stop), chat.served(handle, kind):
+        chat.approve()
+        chat.until_waiting_for("next (round 3)")
+        chat.say("kept")
+        assert chat.output() == [[], ["kept"]]
+
+
+@either
+def test_a_stop_ends_the_wait_and_leaves_later_messages(chat, kind):
+    with chat.served(lambda run: inputs(run, "next"), kind):
+        chat.until_waiting_for("next")
+        chat.runs.stop(chat.run.id)
+        assert chat.output(chat.say("late")) == "own run"
+    assert chat.runs.get(chat.run.id).status == "stopped"
+
+
+def test_killed_workers_of_both_languages_continue_each_other(chat):
+    chat.runs.stop(chat.run.id)
+    names = ["async", "typescript", "sync", "async"]
+    step = {"effect": {"name": "step $", "steps": [{"receive": "next"}]}}
+    poll = {"receive": "next", "topic": "none", "timeout_seconds": 0}
+    run = chat.runs.send("chat", [{"loop": [len(names), [{"receive": "next"}, poll, step]]}])
+    environment = {**os.environ, "PYTHONPATH": os.path.dirname(agentstate.__path__[0])}
+    for at, name in enumerate(names):
+        program = ["node", "worker.mjs"] if name == "typescript" else [sys.executable, "worker.py"]
+        command = [*program, chat.url, chat.name, name, "2", "10"]
+        with subprocess.Popen(command, cwd=ROOT / "sdks/runs", env=environment, stdout=subprocess.DEVNULL) as worker:
+            try:
+                for input in (2 * at, 2 * at + 1):
+                    assert ended(chat.client, chat.say(input)).taken_by == run.id
+                if at == len(names) - 1:
+                    output = chat.output(run)
+            finally:
+                worker.kill()
+    assert output == [[[[2 * at], [], [f"step {at}", [2 * at + 1]]] for at in range(len(names))]]
+
+
 def test_a_retry_from_a_step_keeps_the_messages(chat):
     chat.say("one")
 
@@ -381,7 +475,7 @@ def test_a_retry_from_a_step_keeps_the_messages(chat):
 
 @either
 def test_each_round_of_a_long_loop_and_of_its_replay_has_the_same_cost(chat, kind):
-    rounds = 600
+    rounds = 400
     costs = []
 
     async def handle(run):
@@ -395,10 +489,10 @@ def test_each_round_of_a_long_loop_and_of_its_replay_has_the_same_cost(chat, kin
         seen = []
         for at in range(rounds):
             part = at // 50
-            sys.settrace(count if part in (1, 11) else None)
+            sys.settrace(count if part in (1, 7) else None)
             seen += await inputs(run, "next", timeout_seconds=0)
         sys.settrace(None)
-        costs.append(lines[11] / lines[1])
+        costs.append(lines[7] / lines[1])
         if run.attempt == 1:
             raise ConnectionError("the model is down")
         return seen
@@ -406,4 +500,4 @@ def test_each_round_of_a_long_loop_and_of_its_replay_has_the_same_cost(chat, kin
     chat.say("one")
     with chat.served(handle, kind):
         assert chat.output() == ["one"]
-    assert len(costs) == 2 and max(costs) < 1.5
+    assert len(costs) == 2 and max(costs) < 1.2

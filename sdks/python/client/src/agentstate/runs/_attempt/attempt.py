@@ -251,7 +251,9 @@ class Attempt:
                     return {"type": "hand_over"}
                 return {"type": "hand_over", "delay_seconds": closing.delay_ms / 1_000}
             case "suspension":
-                if self.effects.has_late_result:
+                # The server has no wait for such a call, so nothing would wake the run.
+                is_only_immediate = self.inbox.has_immediate_call and not self.waits.has_open_wait
+                if self.effects.has_late_result or is_only_immediate:
                     return {"type": "hand_over"}
                 if closing.lost is not None:
                     self.warn(

@@ -44,6 +44,8 @@ class _Round:
     last_call_id: int | None = None
     """The handler's last call before the take."""
     responded: Flag = field(default_factory=Flag)
+    ended: Flag = field(default_factory=Flag)
+    """Set when its caller has got the outcome, or has left."""
     error: Exception | None = None
     is_left: bool = False
 
@@ -65,6 +67,10 @@ class Inbox:
         """The round of the last take that this attempt has sent, until a call returns its messages."""
         self._has_handler_returned = False
 
+    @property
+    def has_immediate_call(self) -> bool:
+        return bool(self._immediate)
+
     @cached_property
     def _rounds(self) -> ReceiveRounds:
         return ReceiveRounds(self._parts.journal, self._waits.rounds)
@@ -78,6 +84,9 @@ class Inbox:
         if not parts.claimed.can_receive:
             raise api_error({"status": 503, "code": "not_ready", "detail": _NOT_READY})
         task = parts.callers.task_of()
+        # The caller may just have cancelled the task of that take, which then leaves it in a later iteration.
+        if (taking := self._unreturned) and taking.visit.series.topic == topic:
+            await taking.ended.wait(is_async)
         while True:
             with parts.lock:
                 round = self._begin(is_async, task, name, topic, waits=seconds != 0)
@@ -89,15 +98,19 @@ class Inbox:
             except BaseException:
                 self._close(round)
                 raise
-            if messages or (seconds == 0 and not round.is_inherited):
-                return [RunMessage.model_validate(message) for message in copy.deepcopy(messages)]
+            finally:
+                round.ended.set()
+            with parts.lock:
+                if messages or not (round.is_inherited or self._rounds.continues_after(round.name, round.waits)):
+                    # The handler gets a copy, because another try of its step needs the same value.
+                    return [RunMessage.model_validate(message) for message in copy.deepcopy(messages)]
             # The announced messages were stopped, or another branch has taken them.
             announcement = self._announcement_of(round)
-            if announcement.get("messages"):
+            if round.waits and announcement.get("messages"):
                 seconds = announcement.get("left_seconds")
 
     def start(self, id: int) -> None:
-        """Like the following methods, it is called with the lock."""
+        """The callers of this and the following public methods hold the lock."""
         if round := self._immediate.get(id):
             self._parts.driver.send(Finish(id, Outcome(place_of("sleep", round.name))))
         elif round := self._takes.pop(id, None):
@@ -105,6 +118,9 @@ class Inbox:
 
     def deliver(self, id: int) -> None:
         if round := self._immediate.get(id):
+            # In an earlier attempt, the call may have had time to wait.
+            if self._parts.output.reach(place_of("sleep", round.name)):
+                self._parts.output.pass_last_wait()
             self._on_delivered(round, id)
 
     def note_return(self) -> None:
@@ -166,7 +182,8 @@ class Inbox:
         try:
             await driver.wait(round.is_async, call)
         except BaseException:
-            driver.cancel([call])
+            # After an uncaught timeout, the machine opens other waits again. The server can't end this one.
+            driver.cancel([call], are_losers=True)
             raise
         finally:
             del self._immediate[event.id]
@@ -197,7 +214,8 @@ class Inbox:
             await round.responded.wait(round.is_async)
         with parts.lock:
             driver.raise_if_lost_race(is_wait=True)
-            messages = self._messages_of(round.name) or ()
+            is_used = round.is_inherited and self._left.was_returned(round.name)
+            messages = () if is_used else self._messages_of(round.name) or ()
             # The handler of a stopped run can still save the messages that it has taken.
             if not messages:
                 driver.raise_if_interrupted()
@@ -259,11 +277,12 @@ class Inbox:
             driver.send(Repeat(round.call_id))
 
     def _has_timed_out(self, round: _Round) -> bool:
-        """A closed round can have timed out before a call without time to wait has used it."""
+        """The timeout of a closed round can arrive after a call without time to wait has used that round."""
         return self._announcement_of(round).get("messages") is False and self._messages_of(round.name) is None
 
     def _announcement_of(self, round: _Round) -> Mapping[str, Any]:
-        result = self._parts.journal.results.get(place_of("sleep", round.name)) if round.waits else None
+        """Even a round that doesn't wait can have one: in an earlier attempt, ``due - now`` was positive."""
+        result = None if round.is_inherited else self._parts.journal.results.get(place_of("sleep", round.name))
         return (result or {}).get("value") or {}
 
     def _messages_of(self, name: str) -> Sequence[Mapping[str, Any]] | None:

@@ -44,7 +44,7 @@ class LeftTakes:
         skipped = self._journal.skipped
         for take in [take for take in self._unreached if place_of("sleep", take) in skipped]:
             topic = self._unreached.pop(take)
-            if not self._was_returned(take):
+            if not self.was_returned(take):
                 self._available[take] = topic
         return [*self._available]
 
@@ -55,7 +55,7 @@ class LeftTakes:
     def inherit(self, visit: Visit) -> str | None:
         """Returns the take that replaces the next round."""
         take = self._inherited_by.get(visit)
-        if take is None or self._was_returned(take):
+        if take is None or self.was_returned(take):
             take = next((take for take in self.names if self._available[take] == visit.series.topic), None)
             if take is None:
                 return None
@@ -82,7 +82,7 @@ class LeftTakes:
             self._returned.add(take)
             self._unreached.pop(take, None)
 
-    def _was_returned(self, take: str) -> bool:
+    def was_returned(self, take: str) -> bool:
         return take in self._returned or place_of("messages", take) in self._journal.skipped
 
     def _noted(self, type: Literal["left", "inherited"]) -> dict[Visit, str]:

@@ -49,6 +49,8 @@ class ReceiveRounds:
         self._lists: dict[Series, list[str]] = {}
         self._cursors: dict[tuple[str, Series], _Cursor] = {}
         self._highest_rounds: dict[str, int] = {}
+        self._continued = {note["name"] for note in journal.notes_of("empty")}
+        """The rounds after whose empty take a call has waited again."""
         for note in journal.notes_of("receive"):
             self._add(Series.of(note), note["round"])
 
@@ -64,6 +66,13 @@ class ReceiveRounds:
     def close(self, lane: str, series: Series, round_name: str) -> None:
         """Leaves a round to the next call, because the handler has not got its outcome."""
         self._cursors[lane, series].closed.append(round_name)
+
+    def continues_after(self, round_name: str, has_time: bool) -> bool:
+        """Whether a call needs another round after an empty take. A replay repeats that, even without time left."""
+        if has_time and round_name not in self._continued:
+            self._continued.add(round_name)
+            self._journal.add_note({"type": "empty", "name": round_name})
+        return round_name in self._continued
 
     def _create(self, series: Series) -> str:
         round = self._highest_rounds.get(series.name, 0) + 1

@@ -90,6 +90,10 @@ class Waits:
     def rounds(self) -> SleepRounds:
         return SleepRounds(self._parts.journal)
 
+    @property
+    def has_open_wait(self) -> bool:
+        return bool(self._open)
+
     def begin(self) -> None:
         """Passes the outcomes of earlier attempts to the replay machine."""
         self.receive(Outcomes(self._parts.claimed.questions, [*self._parts.journal.results.values()]))
