@@ -33,6 +33,8 @@ class Recording:
         self._calls: dict[str, RecordedCall] = {}
         self._required: dict[Entry, None] = {}
         """The required calls that this attempt has not made yet."""
+        self._followers: dict[str, list[Entry]] = {}
+        """All required calls, by the keys of the errors and cancellations that they have followed."""
         self._optional: set[Entry] = set()
         """These entries came after a revoked one, so the handler may not repeat them."""
         self._repeated_count = 0
@@ -58,6 +60,8 @@ class Recording:
         self._entries.append(entry)
         if "required" in note:
             self._required[entry] = None
+            if (after := note["required"].get("after")) is not None:
+                self._followers.setdefault(after, []).append(entry)
 
     def has(self, key: str) -> bool:
         return key in self._calls
@@ -89,7 +93,7 @@ class Recording:
 
     def followers_of(self, key: str) -> list[Entry]:
         """Returns the calls that have followed an error or a cancellation, and that this attempt has not made yet."""
-        return [entry for entry in self._required if entry.note["required"].get("after") == key]
+        return [entry for entry in self._followers.get(key, ()) if entry in self._required]
 
     def were_called_together(self, key: str, other: str) -> bool:
         """Whether two calls that were open at the same time had one batch. Otherwise, the later one has a note."""
