@@ -127,8 +127,7 @@ function causeOf(earlier: StoredRun): RunChanges {
   if (!earlier.hasErrorRules || earlier.firing.id === undefined) return {};
   return {
     trigger: earlier.firing,
-    later_worker: true,
-    ...('object_id' in earlier.firing && { wakes: true }),
+    ...('object_id' in earlier.firing && { later_worker: true, wakes: true }),
   };
 }
 

@@ -56,8 +56,8 @@ export function Continuation({ ns, run, isRepeated }: Props & { isRepeated: bool
           >
             <SyncIcon size={12} /> {parent === null ? 'Retry…' : 'Retry its root…'}
           </button>
-          {/* The output of a repeated child would not reach its parent, and a sent run lacks `run.trigger`. */}
-          {parent === null && run.trigger === undefined && <Repeat ns={ns} run={run} />}
+          {/* The output of a repeated child would not reach its parent. */}
+          {parent === null && <Repeat ns={ns} run={run} />}
         </span>
       )}
       {selection && <RetryDialog selection={selection} onClose={() => setSelection(undefined)} />}
@@ -72,16 +72,14 @@ function Repeat({ ns, run }: Props): ReactNode {
   const timeoutSeconds = timeout_ms ? Number(timeout_ms) / 1_000 : undefined;
   const message = run.topic === undefined ? {} : ({ ifBusy: 'join', topic: run.topic } as const);
   const { mutate, error, isPending } = useWrite((client) =>
-    client
-      .runs(ns, { retentionSeconds: Number(retention_seconds) })
-      .send(thread, input, {
-        id: repetitionId(run),
-        retryOf,
-        agent: run.agent,
-        metadata,
-        timeoutSeconds,
-        ...message,
-      }),
+    client.runs(ns, { retentionSeconds: Number(retention_seconds) }).send(thread, input, {
+      id: repetitionId(run),
+      retryOf,
+      agent: run.agent,
+      metadata,
+      timeoutSeconds,
+      ...message,
+    }),
   );
   return (
     <>
