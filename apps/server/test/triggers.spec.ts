@@ -219,6 +219,9 @@ describe('with other features', () => {
     expect(await trigger('triage', copy)).toMatchObject({ state: 'paused', every_seconds: 600 });
     await api.object('PATCH', 'trigger/triage', { body: { definition: { every_seconds: 0 } } });
     expect(await trigger()).toMatchObject({ state: 'paused' });
+    await api.object('PATCH', 'trigger/triage', { body: { definition: { cron: {} } } });
+    expect((await api.call('GET', 'triggers')).json()).toEqual([]);
+    expect((await putTrigger({ every_seconds: 600 })).json()).toMatchObject({ state: 'active' });
   });
 
   it('is not fired by a rewind, and keeps its earlier backlog', async () => {

@@ -61,6 +61,27 @@ interface Parts {
   readonly progress: Progress;
 }
 
+const TEXT_FIELDS = ['cron', 'time_zone', 'thread', 'agent'];
+const NUMBER_FIELDS = [
+  'every_seconds',
+  'timeout_seconds',
+  'retention_seconds',
+  'spread_seconds',
+  'max_runs_per_hour',
+];
+
+/** One malformed object must not make the list of triggers unreadable for typed clients. */
+function hasValidTypes(definition: unknown): boolean {
+  if (!isJsonObject(definition)) return false;
+  const hasType = (name: string, type: string): boolean =>
+    definition[name] === undefined || typeof definition[name] === type;
+  return (
+    TEXT_FIELDS.every((name) => hasType(name, 'string')) &&
+    NUMBER_FIELDS.every((name) => hasType(name, 'number')) &&
+    (definition['changes'] === undefined || isJsonObject(definition['changes']))
+  );
+}
+
 /** One version of a trigger. */
 export class StoredTrigger {
   readonly id: string;
@@ -97,7 +118,7 @@ export class StoredTrigger {
       progress: body.progress as Progress,
     };
     const trigger = new StoredTrigger(parts, meta);
-    return isJsonObject(trigger.definition) ? trigger : undefined;
+    return hasValidTypes(trigger.definition) ? trigger : undefined;
   }
 
   get kind(): TriggerKind {
