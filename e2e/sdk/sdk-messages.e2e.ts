@@ -336,6 +336,28 @@ it('is served again by a pool after its suspension', async () => {
   await expect(pool.list({ taken: true })).rejects.toThrow('needs one namespace');
 });
 
+it('shows the firing of a trigger in its run and in the context', async () => {
+  await runs.triggers.put('tickets', { changes: { prefix: 'ticket/' }, thread: 't' });
+  await runs.triggers.put('ticks', { everySeconds: 1 });
+  const { commit_seq: commitSeq } = await new Client(url, { token: null }).put(ns, { id: 'ticket/1' });
+  const firstRunOf = (trigger: string) =>
+    until(trigger, async () => (await runs.list({ trigger, status: 'done' }))[0]);
+  const [change, time] = await whileServing(
+    runs,
+    ({ trigger }) => Promise.resolve(trigger),
+    {},
+    () => Promise.all([firstRunOf('tickets'), firstRunOf('ticks')]),
+  );
+  await runs.triggers.delete('ticks');
+  expect(change.trigger).toEqual({ id: 'tickets', objectId: 'ticket/1', commitSeq });
+  expect(time.trigger).toEqual({
+    id: 'ticks',
+    dueAt: expect.any(String) as unknown,
+    missed: expect.any(Number) as unknown,
+  });
+  expect([change.output, time.output]).toEqual([change.trigger, time.trigger]);
+});
+
 it('refuses to receive if the claim does not allow it, and a topic without join', async () => {
   const olderServer: typeof fetch = async (resource, init) => {
     const response = await fetch(resource, init);

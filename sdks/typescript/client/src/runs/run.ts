@@ -46,9 +46,9 @@ export interface RunMessage<Input = unknown> {
 export interface RunTrigger {
   /** The id of the trigger. */
   readonly id: string;
-  /** The time at which the firing was due, RFC 3339. */
+  /** The last time that was due, RFC 3339. */
   readonly dueAt?: string;
-  /** The number of other due times for which this run stands, counted up to 1,000. */
+  /** The number of earlier due times for which this run stands, counted up to 1,000. */
   readonly missed?: number;
   /** The id of the changed object. */
   readonly objectId?: string;
