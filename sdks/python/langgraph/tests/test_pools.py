@@ -2,6 +2,7 @@
 
 import asyncio
 import operator
+import os
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextvars import Context, copy_context
 from typing import Annotated, TypedDict
@@ -273,6 +274,19 @@ async def test_the_bound_store_of_a_worker_of_one_namespace_writes_until_its_ten
     with pytest.raises(FenceStaleError):
         stores[0].put(("notes",), "later", {})
     store.put(("notes",), "outside runs", {})
+
+
+async def test_a_worker_of_one_namespace_does_not_fence_a_store_that_may_be_in_another_cluster(client):
+    pool, kept = Pool(), []
+    elsewhere = os.environ["AGENTSTATE_ENDPOINT"].replace("127.0.0.1", "localhost")
+    store = AgentStateStore(elsewhere, pool.prefix + "a")
+    async with pool.serving(client, lambda run: kept.append((store.for_run(run), copy_context())), only="a"):
+        await pool.turn("a", None)
+    end_tenancy(client, pool.prefix + "a", "rewind")
+    [(bound, context)] = kept
+    bound.put(("notes",), "bound", {})
+    context.run(store.put, ("notes",), "in its context", {})
+    assert len(store.search(("notes",))) == 2
 
 
 async def test_a_task_of_a_worker_of_one_namespace_is_refused_from_a_removal_until_the_next_run(either, client):

@@ -76,6 +76,7 @@ export class AgentStateSessionStore implements SessionStore {
       new SessionLogs(client, name, { framework: 'claude-agent-sdk', ttlMinutes });
     this.tenants = new NamespaceScope(namespace, create, {
       subject: 'session store',
+      client,
       shared,
       fenced: (logs, lease) => logs.fencedBy(lease),
     });

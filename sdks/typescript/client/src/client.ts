@@ -67,6 +67,7 @@ import type { WatchOptions } from './watch/options.js';
 import { SharedConnection } from './watch/shared.js';
 import type { Claimed, ClaimOptions, WorkHandler, WorkOptions } from './work.js';
 import type { Erasure, ErasureOptions, RemovalOptions } from './erasure.js';
+import { attempts } from './runs/tenancy.js';
 
 /**
  * A client of AgentState. It needs no closing.
@@ -100,6 +101,7 @@ export class Client {
     this.#options = { ...merged, ...(given !== undefined && { endpoints: given }) };
     const settings = settingsOf(this.#options);
     const sender = new Sender(settings, transportFor(merged.fetch));
+    attempts().endpoints.set(this, settings.endpoints);
     this.#token = new ParentToken(settings.token);
     this.#admin = new NamespaceAdmin(sender);
     this.#parts = {

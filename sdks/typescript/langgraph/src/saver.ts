@@ -149,6 +149,7 @@ export class AgentStateSaver extends BaseCheckpointSaver {
     };
     this.tenants = new NamespaceScope(namespace, create, {
       subject: 'checkpointer',
+      client: this.client,
       shared,
       fenced: withFence,
     });

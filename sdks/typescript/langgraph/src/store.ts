@@ -77,6 +77,7 @@ export class AgentStateStore extends BaseStore {
     const { namespace = 'langgraph-store', shared } = options;
     this.tenants = new NamespaceScope(namespace, create, {
       subject: 'store',
+      client,
       shared,
       fenced: (tenant, lease) => ({
         ...tenant,

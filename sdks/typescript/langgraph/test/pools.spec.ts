@@ -2,7 +2,7 @@
 // keys and inputs on a real node.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
-import { ConflictError, currentRun, type RunContext } from '@agentstate/client';
+import { Client, ConflictError, currentRun, type RunContext } from '@agentstate/client';
 import {
   AgentStateSaver,
   AgentStateStore,
@@ -289,6 +289,23 @@ describe('the worker of one namespace', () => {
     await rewind(namespace);
     await expect(bound.put(['notes'], 'later', {})).rejects.toMatchObject(STALE);
     await store.put(['notes'], 'outside runs', {});
+  });
+
+  test('does not fence a store with other endpoints, which may be in another cluster', async () => {
+    const namespace = `${prefix}a`;
+    const elsewhere = new Client(process.env['AGENTSTATE_ENDPOINT']!.replace('127.0.0.1', 'localhost'));
+    const store = new AgentStateStore(elsewhere, { namespace });
+    let late!: () => Promise<unknown>;
+    work(namespace, (run) => {
+      const inRun = AsyncLocalStorage.snapshot();
+      const bound = store.forRun(run);
+      late = () => inRun(() => Promise.all([store, bound].map((one) => one.put(['notes'], 'late', {}))));
+      return Promise.resolve();
+    });
+    await turn('a');
+    await rewind(namespace);
+    await late();
+    expect(await store.get(['notes'], 'late')).not.toBeNull();
   });
 
   test('has tasks that are refused from a removal until the next run', async () => {

@@ -56,6 +56,7 @@ export class AgentStateSession implements SessionHistoryTransactionAwareSession 
       new SessionLogs(client, name, { framework: 'openai-agents', ttlMinutes });
     this.tenants = new NamespaceScope(namespace, create, {
       subject: 'session',
+      client,
       shared,
       fenced: (logs, lease) => logs.fencedBy(lease),
     });

@@ -78,7 +78,7 @@ class AgentStateMemoryService(ScopedStore, BaseMemoryService):
             return _Tenant(objects, VectorEncoder(partial(_probe, objects)))
 
         self._tenants: NamespaceScope[_Tenant] = NamespaceScope(
-            namespace, create, subject="memory service", shared=shared, fenced=_Tenant.fenced_by
+            namespace, create, subject="memory service", client=connected, shared=shared, fenced=_Tenant.fenced_by
         )
         self._embedder = Embedder(embed and _off_loop(embed))
         self._max_results = max_results

@@ -135,7 +135,12 @@ class AgentStateSaver(Openable, ScopedStore, BaseCheckpointSaver[Any]):
             return tenant
 
         self._tenants: NamespaceScope[_Tenant] = NamespaceScope(
-            namespace, create, subject="checkpointer", shared=shared, fenced=_Tenant.fenced_by
+            namespace,
+            create,
+            subject="checkpointer",
+            client=self._opened.client,
+            shared=shared,
+            fenced=_Tenant.fenced_by,
         )
         self._observer: Observer | None = None
 

@@ -91,7 +91,7 @@ class AgentStateStore(Openable, ScopedStore, BaseStore):
             return tenant._replace(items=Items(tenant.connection, lease), vectors=tenant.vectors.fenced_by(lease))
 
         self._tenants: NamespaceScope[_Tenant] = NamespaceScope(
-            namespace, create, subject="store", shared=shared, fenced=fenced
+            namespace, create, subject="store", client=self._opened.client, shared=shared, fenced=fenced
         )
 
     @property

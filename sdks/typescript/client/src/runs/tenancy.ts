@@ -1,6 +1,7 @@
 // The fence of a run's tenant, and the progress of its attempt, for the stores of adapters. The lease
 // identifies an attempt, because a handler may pass on a copy of its context.
 import type { Fence } from '../lease/fence.js';
+import type { Endpoint } from '../options.js';
 import type { RunContext } from './context.js';
 
 /** The fence of a store. If it is the tenancy of a run, it also has that run. */
@@ -17,6 +18,8 @@ interface Attempts {
   readonly returned: WeakMap<Fence, number>;
   /** By namespace, the tenancy of the latest run that a worker of only that namespace has started. */
   readonly latestTenancies: Map<string, Fence>;
+  /** The URLs of each client, and of the client behind each run's lease. */
+  readonly endpoints: WeakMap<object, readonly Endpoint[]>;
   moment: number;
 }
 
@@ -30,6 +33,7 @@ export function attempts(): Attempts {
     finished: new WeakSet(),
     returned: new WeakMap(),
     latestTenancies: new Map(),
+    endpoints: new WeakMap(),
     moment: 0,
   });
 }
@@ -44,6 +48,17 @@ export function noteStart(run: RunContext): void {
 export function noteReturn(run: RunContext): void {
   attempts().returned.set(run.lease, nextMoment());
   attempts().inProgress.delete(run.lease);
+}
+
+/**
+ * Whether the tenancy of a run applies to a store with this client. Outside pools, a store may have the name of the run's
+ * namespace in another cluster, which would refuse that fence.
+ */
+export function isFencedBy(run: RunContext, client: object | undefined): boolean {
+  const own = client && attempts().endpoints.get(client);
+  const ofWorker = attempts().endpoints.get(run.lease);
+  if (run.pattern !== undefined || !own || !ofWorker) return true;
+  return own.some(({ url }) => ofWorker.some((endpoint) => endpoint.url === url));
 }
 
 /** Returns a number that is greater than all earlier ones. */

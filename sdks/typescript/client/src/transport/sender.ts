@@ -120,6 +120,10 @@ export class Sender {
     this.outage = new Outage(settings.warn);
   }
 
+  get endpoints(): Settings['endpoints'] {
+    return this.settings.endpoints;
+  }
+
   /** Parses JSON with the client's treatment of numbers. */
   readonly parseJson = (text: string): unknown => this.settings.parseJson(text);
 

@@ -17,6 +17,7 @@ from ..runs._tenancy import (
     fence_in_context_of,
     fence_of,
     has_returned_before,
+    is_fenced_by,
     is_in_progress,
     next_moment,
     pool_run_in,
@@ -57,18 +58,20 @@ class NamespaceScope(Generic[State]):
         create: Callable[[str], State],
         *,
         subject: str,
+        client: object = None,
         shared: bool = False,
         fenced: Callable[[State, Fence], State] = lambda state, lease: state,
     ) -> None:
         """``subject`` names the store in errors. ``shared`` lets all tenants of a pool use a fixed namespace.
 
         ``fenced`` returns a state whose writes need a fence of a run. A handler then can't write to a tenant that
-        was removed or rewound while it worked.
+        was removed or rewound while it worked. Outside pools, ``client`` must have an endpoint of the worker for that.
         """
         self._name = name
         self._create = create
         self._fenced = fenced
         self._subject = subject
+        self._client = client
         self._is_shared = shared
         self._is_bound = False
         self.bound_run: RunContext | AsyncRunContext | None = None
@@ -114,6 +117,8 @@ class NamespaceScope(Generic[State]):
         else:
             self._refuse_other_tenant(run)
             if self._is_shared or run.namespace != self._name or not tenancy_of(run):
+                return self
+            if not is_fenced_by(run, self._client):
                 return self
             state = self._state
         scope = self.bound_to(run.namespace, self._fenced(state, fence_of(run)))
@@ -162,7 +167,7 @@ class NamespaceScope(Generic[State]):
         if creator and self._works_for(creator, run):
             return creator.fence
         if run.namespace == self._name:
-            return fence_in_context_of(run)
+            return fence_in_context_of(run) if is_fenced_by(run, self._client) else None
         self._refuse_other_tenant(run)
         return None
 

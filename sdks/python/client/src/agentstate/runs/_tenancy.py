@@ -57,6 +57,20 @@ def fence_in_context_of(run: RunContext | AsyncRunContext) -> Fence | None:
     return RunFence(latest.key, latest.token, run) if latest else fence_of(run)
 
 
+def is_fenced_by(run: RunContext | AsyncRunContext, client: object) -> bool:
+    """Whether the tenancy of a run applies to a store with this client.
+
+    Outside pools, a store may have the name of the run's namespace in another cluster, which would refuse that fence.
+    """
+    own, of_worker = _urls_of(client), _urls_of(run.lease)
+    return bool(run.pattern or not own or not of_worker or own & of_worker)
+
+
+def _urls_of(client_or_lease: object) -> set[str]:
+    transport = getattr(client_or_lease, "_transport", None)
+    return set() if transport is None else {endpoint.url for endpoint in transport.settings.endpoints}
+
+
 @contextmanager
 def in_progress(run: RunContext | AsyncRunContext) -> Iterator[None]:
     """Surrounds the handler."""

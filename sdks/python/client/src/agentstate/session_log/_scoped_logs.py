@@ -25,7 +25,7 @@ class ScopedLogs(NamespaceScope[tuple[SessionLogs, CallOrder]]):
             logs, order = state
             return logs.fenced_by(lease), order
 
-        super().__init__(namespace, create, subject="store of sessions", shared=shared, fenced=fenced)
+        super().__init__(namespace, create, subject="store of sessions", client=client, shared=shared, fenced=fenced)
 
     @property
     def logs(self) -> SessionLogs:

@@ -9,6 +9,7 @@ import {
   fenceInContextOf,
   fenceOf,
   hasReturnedBefore,
+  isFencedBy,
   isInProgress,
   nextMoment,
   poolRunIn,
@@ -36,6 +37,8 @@ function creatorIn(namespace: string): Creator | undefined {
 export interface NamespaceScopeOptions<State> {
   /** Names the store in errors, such as `checkpointer`. */
   readonly subject: string;
+  /** The client of the store. Outside pools, a run fences it only if it has an endpoint of the worker. */
+  readonly client?: object | undefined;
   /** Allows the runs of all tenants of a pool to use one fixed namespace. */
   readonly shared?: boolean | undefined;
   /** Returns a state whose writes need a fence of a run. A handler then can't write to a tenant that was removed or rewound. */
@@ -102,6 +105,7 @@ export class NamespaceScope<State> {
     if (!this.isPattern) {
       this.refuseOtherTenant(run);
       if (this.options.shared || run.namespace !== this.name || !run.tenancy) return this;
+      if (!isFencedBy(run, this.options.client)) return this;
     }
     const state = this.isPattern ? this.stateFor(run) : this.state;
     const scope = this.boundTo(run.namespace, this.options.fenced?.(state, fenceOf(run)) ?? state);
@@ -168,7 +172,8 @@ export class NamespaceScope<State> {
       return (isInProgress(creator.run) ? creator.run : poolRunIn(this.name))?.tenancy;
     if (!run) return undefined;
     if (creator && this.worksFor(creator, run)) return creator.fence;
-    if (run.namespace === this.name) return fenceInContextOf(run);
+    if (run.namespace === this.name)
+      return isFencedBy(run, this.options.client) ? fenceInContextOf(run) : undefined;
     this.refuseOtherTenant(run);
     return undefined;
   }

@@ -25,6 +25,7 @@ import {
   type RunTrigger,
   type RunWait,
 } from '../run.js';
+import { attempts } from '../tenancy.js';
 
 /** A run as the server sends it. */
 export interface RunJson extends Omit<
@@ -478,6 +479,7 @@ export class RunRoutes {
     return claimed.map((one) => {
       const { ns } = this.within(one.run.namespace ?? this.ns.name);
       const lease = ns.claimedLease(one.lease, ttlSeconds, requestedMs, this.limits?.renewals);
+      attempts().endpoints.set(lease, this.client.sender.endpoints);
       return { ...one, namespace: ns.name, isInDoubt, lease };
     });
   }
