@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any, TypeVar
 from weakref import WeakKeyDictionary
 
@@ -31,6 +32,7 @@ from .models import Deletion, Filter
 from .options import Fence
 from .runs._attempt.calls.tries import checked_policy
 from .runs._fallbacks.default_executor import exempt_waiting_threads
+from .runs._run import Run
 from .runs.context import AsyncRunContext, RunContext, current_run
 
 __all__ = [
@@ -114,6 +116,12 @@ class Writer:
             # No run can have a thread with this name, or the server has no routes for runs.
             return None
         return thread
+
+    async def latest_runs(self, thread: str, limit: int) -> list[Run]:
+        """Returns the runs of a thread that have changed last, in the order of sending."""
+        listed: Any = partial(self._client.runs(self._ns).list, thread=thread, limit=limit)
+        runs: list[Run] = await result_of(THREADS.run(listed) if self._uses_threads else listed())
+        return runs
 
     async def settle(self, prefix: str) -> None:
         """Ensures that no cancelled or failed write of this client to an id with this prefix is applied later.

@@ -4,6 +4,7 @@ The conversation is saved before tools run, and before their results go to the m
 starts with the key of the run. The ``step`` of an event is the number of the run's messages before its own.
 """
 
+import asyncio
 import re
 import uuid
 from collections.abc import Sequence
@@ -24,6 +25,7 @@ from pydantic_ai.models import ModelRequestContext
 from pydantic_core import to_jsonable_python
 
 from ._errors import ErrorsForWorker
+from ._steering import DECLINED, Steering, ids_in
 from ._store import AgentStateConversationStore
 from ._tools import StoredTools
 from ._waits import CallSections
@@ -33,8 +35,11 @@ _LOST_MESSAGES = "the messages of this run have expired or were deleted; startin
 
 
 class Attempt:
-    def __init__(self, run: AsyncRunContext, store: AgentStateConversationStore, scope: str | None) -> None:
+    def __init__(
+        self, run: AsyncRunContext, store: AgentStateConversationStore, scope: str | None, steering: Steering | None
+    ) -> None:
         self._run, self._store, self._scope = run, store, scope
+        self._steering = steering
         self._conversation = Conversation(conversation_id=run.thread)
         self._run_id = ""
         self._step = 0
@@ -49,6 +54,12 @@ class Attempt:
         """The stored messages of this run."""
         return [one for one in self._conversation.messages if self._is_own(one)]
 
+    @property
+    def is_first_request_shared(self) -> bool:
+        """Whether the model has not responded yet, and has got messages of an earlier run together with the prompt."""
+        has_inherited = self._steering is not None and self._steering.has_inherited
+        return has_inherited and all(one.kind == "request" for one in self._own)
+
     def _is_own(self, message: ai.ModelMessage) -> bool:
         return (message.run_id or "").startswith(self._run.key)
 
@@ -60,7 +71,11 @@ class Attempt:
         self, agent: AbstractAgent[Any, Any], prompt: Any, options: dict[str, Any], retry: StepRetry | None
     ) -> Any:
         """Returns the output."""
-        await self._load()
+        if self._steering:
+            unsettled, _ = await asyncio.gather(self._steering.unsettled(), self._load())
+            await self._steering.recover(unsettled, self._conversation.messages)
+        else:
+            await self._load()
         if not self._own and self._has_finished_steps():
             raise RunFailed(_LOST_MESSAGES)
         self._step = len(self._own)
@@ -98,6 +113,9 @@ class Attempt:
                 raise
             messages = self._unsaved(result.conversation.messages)
             if not isinstance(result.output, ai.DeferredToolRequests):
+                # An output tool can end the run after a declined approval, without another call of the model.
+                if self._steering and (request := self._steering.waiting_request(self._run_id)):
+                    messages.append(request)
                 output = to_jsonable_python(result.output, bytes_mode="base64", serialize_unknown=True)
                 await self._run.once(_output_name([*self._own, *messages][-1]), lambda _: {"output": output})  # noqa: B023
                 await self._save(messages, result.usage)
@@ -109,13 +127,15 @@ class Attempt:
     async def _before_model(self, ctx: ai.RunContext[Any], request: ModelRequestContext) -> ModelRequestContext:
         messages = self._unsaved(ctx.messages)
         # A prompt is saved with its response, because the provider may reject it.
-        if self._own and messages:
+        if messages and (self._own or ids_in(messages)):
             await self._save(messages, ctx.usage)
         self._step = len(self._own) + len(self._unsaved(ctx.messages))
         self._raise_if_ending()
         return request
 
     async def _before_node(self, ctx: ai.RunContext[Any], *, node: Any) -> Any:
+        if self._steering and isinstance(node, ai.ModelRequestNode):
+            await self._steering.before_request(ctx, node, has_prompt=not self._own and ctx.run_step == 0)
         if isinstance(node, ai.CallToolsNode):
             messages = self._unsaved(ctx.messages)
             self._step = len(self._own) + len(messages)
@@ -136,8 +156,12 @@ class Attempt:
             if id in requests.metadata:
                 questions[name]["metadata"] = to_jsonable_python(requests.metadata[id])
         results = ai.DeferredToolResults()
-        for name, value in (await self._run.ask_many(questions, suspend=True)).items():
-            id = calls[name]
+        if self._steering and self._steering.declines and requests.approvals:
+            values = await self._steering.ask_unless_declined(f"run_agent/decline/{len(self._own)}", questions)
+        else:
+            values = await self._run.ask_many(questions, suspend=True)
+        for name, id in calls.items():
+            value = values.get(name, DECLINED)
             if name.startswith("approve"):
                 results.approvals[id] = ai.ToolDenied(value) if isinstance(value, str) else value is True
             else:

@@ -114,7 +114,8 @@ class AgentStateConversationStore(ScopedStore, ConversationStore):
 
         async def delete(log: SessionLog) -> None:
             await _expect(log, conversation_id, expected_revision)
-            await self._tenants.objects.end_runs(conversation_id)
+            if await self._tenants.objects.end_runs(conversation_id):
+                await self._delete_taken_messages(conversation_id)
             await log.delete()
 
         await self._write(conversation_id, delete)
@@ -162,6 +163,13 @@ class AgentStateConversationStore(ScopedStore, ConversationStore):
             return entries_of(await _history(log, record.head_id if up_to is None else up_to, limit))
 
         return await self._transact(record.conversation_id, read, load=limit is None)
+
+    async def _delete_taken_messages(self, thread: str) -> None:
+        """Steering would add them to the next conversation with this id. Protected runs need a whole thread."""
+        async for _ in self._tenants.objects.scan(
+            {"type": "runs.run", "tags": {"thread": thread, "message": "taken"}}, 1
+        ):
+            return await self._tenants.objects.delete_matching({"prefix": "runs/", "tags": {"thread": thread}})
 
     async def _newest(self, tags: dict[str, str], limit: int) -> list[StoredObject]:
         """Returns at least the heads that were saved last. An update or a copy is committed later than it was saved."""

@@ -15,7 +15,7 @@ from ..client import Client, Namespace
 from ..errors import FenceStaleError, LeaseLostError, PreconditionFailedError
 from ..models import Deletion, Filter, Query, StoredObject
 from ..options import Fence
-from ..runs._run import Tenancy
+from ..runs._run import Run, Tenancy
 from ..runs._tenancy import FINISHED, RunFence, is_in_progress
 from ..runs.context import current_run
 
@@ -106,6 +106,10 @@ class Objects:
             # A store that may no longer write must not end the later runs of its thread.
             await self.batch({"op": "check", "id": _ABSENT_ID, "if_none_match": "*"})
         return await self._writer.end_runs(thread, run if run and is_in_progress(run) else None)
+
+    async def latest_runs(self, thread: str, limit: int) -> list[Run]:
+        """Like ``Writer.latest_runs``."""
+        return await self._writer.latest_runs(thread, limit)
 
     async def settle(self, prefix: str) -> None:
         """Ensures that no cancelled or failed write of this client to ids with a prefix is applied later."""
