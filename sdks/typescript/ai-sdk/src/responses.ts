@@ -3,8 +3,9 @@ import { AlreadyAnsweredError, NotFoundError, PayloadTooLargeError } from '@agen
 import { isDeepEqualData, isToolUIPart, type UIMessage } from 'ai';
 import type { Files } from './files.js';
 import type { History } from './history.js';
+import { withinAnswer } from './questions.js';
 import { Refusal, type Responses } from './request.js';
-import { answerIdOf, isFinished, messagesOf } from './turns.js';
+import { answerIdOf, type ChatRun, isFinished, messagesOf } from './turns.js';
 
 /** All answers of a run must fit into one request, so a larger result is stored as a file. */
 const RESULT_BYTES = 4_096;
@@ -12,6 +13,7 @@ const RESULT_BYTES = 4_096;
 /** The page has the answer of this run up to this question. */
 export interface Continuation {
   readonly runId: string;
+  readonly joined: string | undefined;
   readonly afterQuestion: string;
 }
 
@@ -24,9 +26,15 @@ export async function submitResponses(
   allowResults: () => Promise<unknown>,
 ): Promise<Continuation | undefined> {
   const { runs } = history;
-  const { chatId, answerId, approvals, results } = responses;
+  const { chatId, answerId, approvals } = responses;
   const notAsked = new Refusal(409, 'The chat does not wait for this approval or result. Reload it.');
-  let run = (await runs.list({ thread: chatId })).find(({ id }) => answerIdOf(id) === answerId);
+  const source = await sourceOf(history, await runs.list({ thread: chatId }), answerId);
+  const { joined } = source;
+  const results = responses.results.map((one) => ({
+    ...one,
+    id: withinAnswer(one.id, joined && answerIdOf(joined)),
+  }));
+  let { run } = source;
   const isOpen = ({ id }: { readonly id: string }): boolean =>
     run?.questions.some((one) => one.id === id) === true;
   const isAsked = (response: { readonly id: string }): boolean =>
@@ -51,7 +59,21 @@ export async function submitResponses(
       if (!(error instanceof AlreadyAnsweredError)) throw error instanceof NotFoundError ? notAsked : error;
     });
   }
-  return { runId: run.id, afterQuestion: asked[0].id };
+  return { runId: run.id, joined, afterQuestion: asked[0].id };
+}
+
+/** Returns the run that gives an answer, and the taken message that this answer follows. That message may have expired. */
+async function sourceOf(
+  history: History,
+  runs: readonly ChatRun[],
+  answerId: unknown,
+): Promise<{ readonly run: ChatRun | undefined; readonly joined?: string }> {
+  const sent = runs.find(({ id }) => answerIdOf(id) === answerId);
+  if (sent && !sent.takenBy) return { run: sent };
+  const head = await history.head();
+  const isLastAnswer = head?.joined !== undefined && answerIdOf(head.joined.runId) === answerId;
+  const taker = isLastAnswer ? head.run?.id : sent?.takenBy;
+  return { run: runs.find(({ id }) => id === taker), joined: isLastAnswer ? head.joined?.runId : sent?.id };
 }
 
 /** With `lastAssistantMessageIsCompleteWithToolCalls`, a page also sends an answer that has ended with a tool. */

@@ -16,7 +16,9 @@ import {
 import { answerOf, chunksOf, isBoundary } from './chunks.js';
 import { type Files, filesPathOf, isFilePart, noteOf } from './files.js';
 import { HIDDEN_ERROR } from './history.js';
+import { joinedIn, repliesOf } from './joined.js';
 import { type Progress, Recorder } from './recorder.js';
+import type { Steering } from './steering.js';
 import { Timeouts } from './timeouts.js';
 import type { ChatInput } from './turns.js';
 import type { Work } from './work.js';
@@ -49,6 +51,11 @@ export type RunChatOptions = Pick<
 > & {
   /** Calls a tool again after an error, before the model gets that error. Default: no such retries. */
   readonly retry?: StepRetry | undefined;
+  /**
+   * Gives the messages that arrive during an answer to the model before its next call. The route needs this option too.
+   * During an open approval, a message waits; with `'decline'`, it declines that approval. Default false.
+   */
+  readonly steering?: boolean | 'decline' | undefined;
 };
 
 export interface RoundFailure {
@@ -68,6 +75,11 @@ export class Round {
   private readonly before: readonly UIMessageChunk[];
   /** The recorder repeats the steps that the output already has. */
   private knownBoundaries: number;
+  /** Whether the output ends with a message for the next step. The results of approved tools precede it. */
+  private endsWithMark: boolean;
+  private readonly number: number;
+  private startedSteps = 0;
+  private withoutFiles: ReadonlySet<string> = new Set();
   private showProgress: (progress: Progress) => void = () => undefined;
   private error: string | undefined = HIDDEN_ERROR;
   private cause: unknown;
@@ -78,6 +90,7 @@ export class Round {
     private readonly files: Files,
     private readonly answer: AnswerOptions | ChatAgent,
     private readonly options: RunChatOptions,
+    private readonly steering: Steering | undefined,
   ) {
     const chunks = chunksOf(run.output);
     this.before = isInRound(chunks)
@@ -87,9 +100,10 @@ export class Round {
         )
       : chunks;
     this.knownBoundaries = chunks.slice(this.before.length).filter(isBoundary).length;
-    const number = this.before.filter(({ type }) => type === 'finish').length;
+    this.endsWithMark = joinedIn(chunks.at(-1)) !== undefined;
+    this.number = roundsIn(this.before);
     this.timeouts = new Timeouts(work.root);
-    this.recorder = new Recorder(run, work, files, number, this.ended.signal, options.retry, (one) =>
+    this.recorder = new Recorder(run, work, files, this.number, this.ended.signal, options.retry, (one) =>
       this.showProgress(one),
     );
     this.signal = AbortSignal.any([this.recorder.signal, this.ended.signal]);
@@ -101,8 +115,9 @@ export class Round {
     withoutFiles: ReadonlySet<string>,
   ): Promise<RoundFailure | undefined> {
     const { run, recorder, signal, options } = this;
+    this.withoutFiles = withoutFiles;
     const observer = this.observer();
-    const parts = await this.start(await this.promptOf(earlier, withoutFiles));
+    const parts = await this.start(await this.promptOf(earlier));
     const chunks = toUIMessageStream({
       redactToolErrors: options.onError !== undefined,
       onError: () => HIDDEN_ERROR,
@@ -154,15 +169,21 @@ export class Round {
     });
   }
 
-  private async promptOf(
-    earlier: readonly UIMessage[],
-    withoutFiles: ReadonlySet<string>,
-  ): Promise<ModelMessage[]> {
-    const answer = await answerOf('', this.before);
-    const isRetry = !this.before.some(({ type }) => type === 'finish');
-    const own = answer ? [{ ...answer, parts: isRetry ? answer.parts.map(restarted) : answer.parts }] : [];
+  private async promptOf(earlier: readonly UIMessage[]): Promise<ModelMessage[]> {
+    const isRetry = this.number === 0;
+    const messages = [...earlier];
+    for (const { to, chunks } of repliesOf(this.before)) {
+      const answer = await answerOf('', chunks);
+      if (to) messages.push(to.message);
+      if (answer) messages.push({ ...answer, parts: isRetry ? answer.parts.map(restarted) : answer.parts });
+    }
+    return this.forModel(messages);
+  }
+
+  private async forModel(given: readonly UIMessage[]): Promise<ModelMessage[]> {
+    const { withoutFiles } = this;
     const messages: UIMessage[] = [];
-    for (const stored of [...earlier.flatMap(withoutBlanks), ...own]) {
+    for (const stored of given.flatMap(withoutBlanks)) {
       const message = await this.files.shown(stored);
       for (const [at, part] of message.parts.entries()) {
         if (!isFilePart(part)) continue;
@@ -198,12 +219,31 @@ export class Round {
       experimental_toolApprovalSecret: undefined,
       tools: call.tools && recorder.tools(call.tools, timeouts),
       timeout: timeouts.begin(call.timeout),
-      async prepareStep(step) {
+      prepareStep: async (step) => {
+        const joined = await this.messagesBefore(step.stepNumber, step.responseMessages);
+        const messages = joined.length > 0 ? [...step.messages, ...joined] : undefined;
         timeouts.beginStep();
-        const changes = await call.prepareStep?.(step);
-        return { ...changes, model: recorder.model(changes?.model ?? step.model, step.stepNumber) };
+        const changes = await call.prepareStep?.(messages ? { ...step, messages } : step);
+        return {
+          ...changes,
+          messages: changes?.messages ?? messages,
+          model: recorder.model(changes?.model ?? step.model, step.stepNumber),
+        };
       },
     };
+  }
+
+  /** An error ends the attempt. `streamText` would report it as an error of the model. */
+  private async messagesBefore(step: number, responses: readonly ModelMessage[]): Promise<ModelMessage[]> {
+    const { steering } = this;
+    if (!steering || this.signal.aborted) return [];
+    try {
+      const joined = await this.work.hold(() => steering.before(this.number, step, responses));
+      return joined.length > 0 ? await this.forModel(joined.map(({ message }) => message)) : [];
+    } catch (error) {
+      this.recorder.fail(error);
+      throw error;
+    }
   }
 
   private async write(chunk: UIMessageChunk): Promise<void> {
@@ -214,13 +254,19 @@ export class Round {
     }
     // With other options, such as after a deployment, the call can end before the known steps do.
     if (chunk.type === 'finish') [this.error, this.knownBoundaries] = [undefined, 0];
-    if (this.knownBoundaries === 0) await this.work.hold(() => this.emit(chunk));
-    else if (isBoundary(chunk)) this.knownBoundaries--;
+    if (chunk.type === 'start-step') this.startedSteps++;
+    if (this.knownBoundaries > 0) {
+      if (isBoundary(chunk)) this.knownBoundaries--;
+      return;
+    }
+    this.endsWithMark &&= !isBoundary(chunk);
+    if (!this.endsWithMark) await this.work.hold(() => this.emit(chunk));
   }
 
   private async emit(chunk: UIMessageChunk): Promise<void> {
     const { run, files } = this;
     const { api } = run.input;
+    if (chunk.type === 'start-step') await this.steering?.mark(this.number, this.startedSteps - 1);
     let stored =
       'errorText' in chunk ? { ...chunk, errorText: chunk.errorText.slice(0, ERROR_CHARACTERS) } : chunk;
     if (api !== undefined || JSON.stringify(chunk).length > INLINE_CHARACTERS) {
@@ -238,6 +284,9 @@ export class Round {
 
 export const toolsOf = (answer: AnswerOptions | ChatAgent): ToolSet | undefined =>
   answer.tools as ToolSet | undefined;
+
+export const roundsIn = (chunks: readonly UIMessageChunk[]): number =>
+  chunks.filter(({ type }) => type === 'finish').length;
 
 export const isInRound = (chunks: readonly UIMessageChunk[]): boolean =>
   chunks.findLast(({ type }) => type === 'start' || type === 'finish')?.type === 'start';

@@ -8,12 +8,20 @@ import {
 } from '@agentstate/client';
 import { LATEST, listSessions, segment, SessionLogs, textOf } from '@agentstate/client/session-log';
 import { generateId, type UIMessage } from 'ai';
-import { answerResponse, chunkResponse, LAST_ON_CONNECTION } from './answer-stream.js';
+import { type AnswerRequest, answerResponse, chunkResponse, LAST_ON_CONNECTION } from './answer-stream.js';
 import { filesPathOf, isFilePart, packed, unpacked } from './files.js';
 import { History } from './history.js';
 import { checkedId, type NewMessage, readPost, Refusal } from './request.js';
 import { submitResponses } from './responses.js';
-import { type ChatInput, type ChatList, isFinished, QUEUED_HEADER, runIdOf, UNAVAILABLE } from './turns.js';
+import {
+  type ChatInput,
+  type ChatList,
+  isChatInput,
+  isFinished,
+  QUEUED_HEADER,
+  runIdOf,
+  UNAVAILABLE,
+} from './turns.js';
 
 const UNCACHED = { 'cache-control': 'no-store' };
 /** Below the times after which proxies close a silent connection, and Kubernetes kills a web server that shuts down. */
@@ -54,6 +62,8 @@ export interface ChatRouteOptions {
   readonly api?: string;
   /** A chat expires after this time without a write. Default: never. */
   readonly ttlMinutes?: number;
+  /** Lets a running answer take a new message, if `runChat` has the option `steering`. Default: the message waits for its end. */
+  readonly steering?: boolean;
   /** The limit of a request's body, in which `DefaultChatTransport` sends all messages. Default 32 MiB. */
   readonly maxBodyBytes?: number;
   /** The limit of a user's message as JSON, with its files. Default: 768 KiB without them. */
@@ -204,7 +214,8 @@ class Route {
 
   private async resume(request: Request, history: History): Promise<Response> {
     const [current] = await history.unfinished();
-    if (current) return this.stream(request, history, current.id);
+    if (current)
+      return this.stream(request, history, { runId: current.id, joined: await history.lastJoined(current) });
     const errorText = (await history.read()).head?.error;
     if (errorText !== undefined) return chunkResponse({ type: 'error', errorText });
     return new Response(null, { status: 204, headers: UNCACHED });
@@ -227,7 +238,7 @@ class Route {
     );
     // This reason keeps the page from sending the answer again.
     if (!next) return chunkResponse({ type: 'finish', finishReason: 'interrupted' });
-    return this.stream(request, history, next.runId, next.afterQuestion);
+    return this.stream(request, history, next);
   }
 
   private async send(
@@ -236,14 +247,14 @@ class Route {
     { chatId, action, message, requestId }: NewMessage,
   ): Promise<Response> {
     const { request } = access;
-    const { ttlMinutes } = this.options;
+    const { ttlMinutes, steering } = this.options;
     // After a failed request, `regenerate()` sends a message that is not stored yet.
     const earlier = action === 'send' ? undefined : await history.find(message.id, requestId);
     if (!earlier && action !== 'send') await this.open({ ...access, action: 'send' });
     const repeated = action === 'regenerate' ? earlier : undefined;
     // A second copy of a request, or a second click on Retry, must not start the answer from its beginning.
     const started = earlier?.runOfRequest ?? repeated?.unfinishedRetry;
-    if (started) return this.stream(request, history, started);
+    if (started) return this.stream(request, history, { runId: started });
     const context: unknown = await this.options.context?.(access);
     // If a later write is refused, the owner can still find and delete the chat with its files.
     await this.label(request, history, unpacked(repeated?.message ?? message));
@@ -257,19 +268,28 @@ class Route {
       requestId,
     };
     const retryOf = repeated?.incompleteRun;
+    // `interrupt` would let the queued messages run first.
+    if (earlier && steering) await history.stop(({ input }) => !isChatInput(input) || !input.replaces);
     // Only a finished run passes its keys on.
     if (retryOf && !isFinished(await history.runs.stop(retryOf)))
       await history.runs.wait(retryOf, { signal: request.signal });
-    const name = retryOf ? `retry${segment(retryOf)}` : earlier ? generateId() : message.id;
+    const name = retryOf
+      ? `retry${segment(repeated.lastRun ?? retryOf)}`
+      : earlier
+        ? generateId()
+        : message.id;
     // Runs have the same texts as the session, so they must not outlive it.
     const retentionSeconds = Math.min(Math.ceil((ttlMinutes ?? Infinity) * 30), WEEK_SECONDS);
+    const ifBusy = earlier ? 'interrupt' : steering ? 'join' : 'queue';
     const run = await this.client
       .runs(this.namespace, { retentionSeconds })
-      .send(chatId, input, { id: runIdOf(chatId, name), ifBusy: earlier ? 'interrupt' : 'queue', retryOf })
+      .send(chatId, input, { id: runIdOf(chatId, name), ifBusy, retryOf })
       .catch(refuseMessage);
-    const isQueued = (await history.unfinished()).findIndex(({ id }) => id === run.id) > 0;
-    const response = this.stream(request, history, run.id);
-    if (isQueued) {
+    const unfinished = await history.unfinished();
+    const place = unfinished.findIndex(({ id }) => id === run.id);
+    const mayBeTaken = ifBusy === 'join' && place < 0 && unfinished.length > 0;
+    const response = this.stream(request, history, { runId: run.id });
+    if (place > 0 || mayBeTaken) {
       response.headers.set(QUEUED_HEADER, 'true');
       response.headers.set('access-control-expose-headers', QUEUED_HEADER);
     }
@@ -294,15 +314,13 @@ class Route {
     });
   }
 
-  private stream({ signal }: Request, history: History, runId: string, afterQuestion?: string): Response {
+  private stream(
+    { signal }: Request,
+    history: History,
+    answer: Pick<AnswerRequest, 'runId' | 'joined' | 'afterQuestion'>,
+  ): Response {
     const onError = (error: unknown): string => this.report(error).message;
-    return answerResponse({
-      history,
-      runId,
-      afterQuestion,
-      signal,
-      onError,
-    });
+    return answerResponse({ ...answer, history, signal, onError });
   }
 
   private report(error: unknown): Refusal {

@@ -1,10 +1,11 @@
 // The worker: answers the message of one run.
-import type { Client, RunContext, RunHandler } from '@agentstate/client';
+import type { Client, RunContext, RunHandler, WorkerRunContext } from '@agentstate/client';
 import { CallOrder, checkedPolicy } from '@agentstate/client/session-log';
 import type { ToolSet, UIMessage, UIMessageChunk } from 'ai';
 import { answerOf, chunksOf, isBoundary } from './chunks.js';
 import { type Files, isFilePart, unpacked } from './files.js';
 import { type Ending, History, isLast } from './history.js';
+import { joinedIn, lastReplyOf, repliesOf } from './joined.js';
 import { questionsOf } from './questions.js';
 import {
   type AnswerOptions,
@@ -12,14 +13,16 @@ import {
   isInRound,
   Round,
   type RoundFailure,
+  roundsIn,
   type RunChatOptions,
   toolsOf,
 } from './round.js';
-import { answerIdOf, type ChatInput, type ChatOutput, isChatInput, messagesOf } from './turns.js';
+import { Steering } from './steering.js';
+import { answerIdOf, type ChatInput, type ChatOutput, isChatInput, messagesOf, type Turn } from './turns.js';
 import { Work } from './work.js';
 
 type Answer<Tools extends ToolSet = ToolSet> = AnswerOptions<Tools> | ChatAgent;
-type ChatContext = RunContext<ChatInput>;
+type ChatContext = WorkerRunContext<ChatInput>;
 
 /**
  * Returns a handler for `runs.serve`, which answers the messages of a `chatRoute` with `streamText`. `answer` has the
@@ -32,6 +35,8 @@ export function runChat<Tools extends ToolSet, Context = unknown>(
   options: RunChatOptions = {},
 ): RunHandler<unknown, ChatOutput> {
   checkedPolicy(options.retry);
+  if (![undefined, false, true, 'decline'].includes(options.steering))
+    throw new TypeError(`steering is ${JSON.stringify(options.steering)}; use true, false or 'decline'`);
   return async (run) => {
     const { input } = run;
     if (!isChatInput(input))
@@ -52,7 +57,7 @@ async function answerTurn(
 ): Promise<ChatOutput> {
   const history = new History(client, run.namespace, run.thread, run.lease);
   const files = history.files(run.input.ttlMinutes);
-  const { head, pending } = await history.read();
+  const { head, pending, taken } = await history.read();
   const own = pending.find(({ id }) => id === run.id);
   // An earlier attempt has stored the whole turn.
   if (!own) return { error: head?.error };
@@ -67,33 +72,37 @@ async function answerTurn(
       history.store({ ...own, offset: run.output.at(-1)?.offset }, chunks(), state),
     );
   };
+  const storeTurns = (): Promise<unknown> => work.hold(async () => !hasEnded && store('answering'));
+  const isSteered = options.steering && run.canReceive;
+  const steering = isSteered ? new Steering(run, options.steering === 'decline', storeTurns) : undefined;
   // While a tool waits, a page that loads the chat shows the answer so far.
   const beforeIdle = async (): Promise<unknown> => !hasEnded && isInRound(chunks()) && store('answering');
   const respond = async (): Promise<ChatOutput> => {
     // A successor has the output of the failed run.
     const hasBegun = isLast(own, head) || (Boolean(own.continues) && run.output.length > 0);
-    await run.resume(run.output.slice(0, hasBegun ? chunks().findLastIndex(isBoundary) + 1 : 0));
+    await run.resume(run.output.slice(0, hasBegun ? chunks().findLastIndex(isKeptEnd) + 1 : 0));
     if (!hasBegun) await emitKeptSteps(run, files);
     const turns = await store('answering');
-    const earlier = messagesOf(turns).filter(({ id }) => id !== answerIdOf(run.id));
+    const ownTurn = turns.length - repliesOf(chunks()).length;
+    const earlier = [...messagesOf(turns.slice(0, ownTurn)), (turns[ownTurn] as Turn)[0]];
     const withoutFiles = new Set(head?.withoutFiles?.filter((id) => id !== earlier.at(-1)?.id));
+    const messagesSoFar = (): UIMessage[] => [
+      ...earlier,
+      ...repliesOf(chunks(), steering?.taken).flatMap(({ to }) => to?.message ?? []),
+    ];
     const answer = await answerFor();
     const round: StreamRound = (omitted) =>
-      new Round(run, work, files, answer, options).stream(earlier, omitted);
+      new Round(run, work, files, answer, options, steering).stream(earlier, omitted);
     let failure: RoundFailure | undefined;
     while (!failure) {
-      if (!isInRound(chunks())) {
-        const questions = questionsOf(await answerOf('', chunks()), toolsOf(answer));
-        if (questions.length === 0 && chunks().some(({ type }) => type === 'finish')) break;
-        if (questions.some(({ id }) => !run.answers.has(id))) await store('waiting');
-        const values = await Promise.all(
-          questions.map(({ id, data }) => run.ask(id, data, { suspend: true })),
-        );
-        await Promise.all(questions.map(({ chunkOf }, at) => run.emit(chunkOf(values[at]))));
-      }
-      failure = await avoidingRefusedFiles(run, round, earlier, withoutFiles);
+      if (!isInRound(chunks()) && !(await prepareRound(run, answer, steering, () => store('waiting')))) break;
+      failure = await avoidingRefusedFiles(run, round, messagesSoFar, withoutFiles);
     }
-    const ending: Ending = { ...failure, withoutFiles: [...withoutFiles] };
+    const ending: Ending = {
+      ...failure,
+      withoutFiles: [...withoutFiles],
+      taken: [...taken, ...(steering?.taken ?? [])],
+    };
     await store(ending);
     return { error: failure?.error };
   };
@@ -102,7 +111,8 @@ async function answerTurn(
     return await work.root.hold(run, respond, beforeIdle);
   } catch (error) {
     if (run.isStopped) {
-      await store({});
+      // The response to a take may not have arrived.
+      await store({ taken: await history.takenBy(own) });
       // Stores the queued messages that were stopped with this run.
       await history.read();
     } else if (run.isEnding && !run.signal.aborted && isInRound(chunks())) {
@@ -112,6 +122,30 @@ async function answerTurn(
     throw error;
   }
 }
+
+/** Waits for the responses that the next round needs, and emits them. Returns false if the answer is complete. */
+async function prepareRound(
+  run: ChatContext,
+  answer: Answer,
+  steering: Steering | undefined,
+  beforeWait: () => Promise<unknown>,
+): Promise<boolean> {
+  const chunks = chunksOf(run.output);
+  const last = lastReplyOf(chunks);
+  const joinedId = last.to && answerIdOf(last.to.runId);
+  const questions = questionsOf(await answerOf('', last.chunks), toolsOf(answer), joinedId);
+  const round = roundsIn(chunks);
+  if (questions.length === 0) return round === 0;
+  if (questions.some(({ id }) => !run.answers.has(id))) await beforeWait();
+  const ask = (): Promise<UIMessageChunk[]> =>
+    Promise.all(questions.map(({ id, data, chunkOf }) => run.ask(id, data, { suspend: true }).then(chunkOf)));
+  const responses = await (steering ? steering.unlessDeclined(round, questions, ask) : ask());
+  await Promise.all(responses.map((chunk) => run.emit(chunk)));
+  return true;
+}
+
+/** A takeover keeps the output up to the last such chunk. */
+const isKeptEnd = (chunk: UIMessageChunk): boolean => isBoundary(chunk) || joinedIn(chunk) !== undefined;
 
 /** A retry begins with the steps of the failed answer. */
 async function emitKeptSteps(run: ChatContext, files: Files): Promise<void> {
@@ -130,7 +164,7 @@ type StreamRound = (withoutFiles: ReadonlySet<string>) => Promise<RoundFailure |
 async function avoidingRefusedFiles(
   run: ChatContext,
   round: StreamRound,
-  messages: readonly UIMessage[],
+  messagesSoFar: () => readonly UIMessage[],
   withoutFiles: Set<string>,
 ): Promise<RoundFailure | undefined> {
   const isRefused = (failure: RoundFailure | undefined): boolean => {
@@ -138,10 +172,11 @@ async function avoidingRefusedFiles(
     const isAboutInput =
       [400, 413, 415, 422].includes(statusCode) ||
       /Unsupported|Download|DataContent|InvalidCharacter/.test(name);
-    return isAboutInput && chunksOf(run.output.slice(-1)).every(isBoundary);
+    return isAboutInput && chunksOf(run.output.slice(-1)).every(isKeptEnd);
   };
   let failure = await round(withoutFiles);
   if (!isRefused(failure)) return failure;
+  const messages = messagesSoFar();
   const sent = messages.filter((one) => !withoutFiles.has(one.id) && unpacked(one).parts.some(isFilePart));
   const last = sent.at(-1) === messages.at(-1) ? sent.splice(-1) : [];
   if (sent.length > 0) failure = await round(new Set([...withoutFiles, ...sent.map(({ id }) => id)]));

@@ -95,6 +95,10 @@ export function withQuestion(turns: readonly Turn[], { input, continues }: ChatR
   return [...turns, [{ ...message, id: renamed(turns.length) }]];
 }
 
+/** Returns a taken message with an id that no earlier turn has. */
+export const uniqueAfter = (turns: readonly Turn[], message: UIMessage): UIMessage =>
+  turns.some(([{ id }]) => id === message.id) ? { ...message, id: `${message.id}.${turns.length}` } : message;
+
 /** Orders the runs of a thread as they are served: a successor goes before the runs that were still queued at its retry. */
 export function inServingOrder(sent: readonly ChatRun[]): ChatRun[] {
   const ordered: ChatRun[] = [];
