@@ -113,6 +113,7 @@ export const CHECKS = [
   { name: 'python/tests', set: 'gate', seconds: 130, command: `${PYTHON_SDK} package ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
   { name: 'sim', set: 'gate', seconds: 50, command: `${SIMULATOR} --distant --seeds 2` },
   { name: 'tenants', set: 'gate', seconds: 30, command: `${SIMULATOR} --tenants --seeds 2 --steps 15000` },
+  { name: 'triggers', set: 'gate', seconds: 30, command: `${SIMULATOR} --triggers --seeds 4 --steps 10000` },
   { name: 'full-disks', set: 'gate', seconds: 30, command: `${SIMULATOR} --full-disks --seeds 6` },
   { name: 'storage/three', set: 'gate', seconds: 200, command: `${SMALL_MONTH} --rows three` },
 
@@ -134,6 +135,7 @@ export const CHECKS = [
   { name: 'seeds/sim', set: 'all', seconds: 910, command: `${SIMULATOR} --seed ${SEED} --seeds 200` },
   { name: 'seeds/distant', set: 'all', seconds: 80, command: `${SIMULATOR} --seed ${SEED} --seeds 10 --distant` },
   { name: 'seeds/tenants', set: 'all', seconds: 150, command: `${SIMULATOR} --seed ${SEED} --seeds 10 --tenants` },
+  { name: 'seeds/triggers', set: 'all', seconds: 150, command: `${SIMULATOR} --seed ${SEED} --seeds 20 --triggers` },
   { name: 'seeds/full-disks', set: 'all', seconds: 200, command: `${SIMULATOR} --seed ${SEED} --seeds 48 --full-disks` },
   { name: 'seeds/chaos', set: 'all', seconds: 130, ...jest('e2e/slow/cluster-chaos.e2e.ts', `SEED=${SEED} CHAOS_ROUNDS=3`) },
   { name: 'seeds/handlers', set: 'all', seconds: 200, ...jest('e2e/sdk/sdk-handlers.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },

@@ -80,7 +80,7 @@ const PRODUCT_BUGS = {
     ['state-machine/src/leases/apply-lease.js', 'token: position,', 'token: (held?.token ?? 0) + 1,'],
   ],
   /** A write with the fencing token of an expired lease passes, until the lease is removed or acquired again. */
-  passExpiredFence: [['state-machine/src/objects/apply-write.js', '(fence.key), tsMs)', '(fence.key), 0)']],
+  passExpiredFence: [['state-machine/src/objects/apply-write.js', '(fence.key), tsMs);', '(fence.key), 0);']],
   /** Claims return objects that another client has leased. */
   claimLeased: [
     [
@@ -158,6 +158,24 @@ const PRODUCT_BUGS = {
   starveAtLimit: [
     ['replication/src/features/claims/tenant-runs.js', '!this.isServed || this.room > 0', 'true'],
   ],
+  /** A take returns a message without finishing it. */
+  leaveTakenMessage: [
+    [
+      'state-machine/src/runs/messages.js',
+      'taken.set(message.id, json);',
+      'taken.set(message.id, json); continue;',
+    ],
+  ],
+  /** The cursor of a throttled trigger passes the change whose run it has not sent. */
+  passUnsentChange: [
+    [
+      'state-machine/src/triggers/firings.js',
+      'cause && !this.send(cause)',
+      'cause && !this.send(cause) && false',
+    ],
+  ],
+  /** The writes of a rewind fire triggers. */
+  fireForRewind: [['state-machine/src/triggers/matching-changes.js', 'isRewound || ', '']],
   /** A merge reserves no room on the disks. */
   mergeWithoutRoom: [['replication/src/group/command-rules.js', 'copies: mergeStep,', '']],
   /** An erasure copies states and snapshots without reserving room. */
@@ -195,6 +213,13 @@ export const POOL_BUGS: readonly SimulatedBug[] = ['wakeBeyondLimit', 'starveAtL
 
 /** Bugs in the pins of prefixes, and in pools. Runs with these bugs have tenants. */
 export const TENANT_BUGS: readonly SimulatedBug[] = ['activeBeforeErased', ...POOL_BUGS];
+
+/** Bugs in messages and triggers. Runs with these bugs have both. */
+export const TRIGGER_BUGS: readonly SimulatedBug[] = [
+  'leaveTakenMessage',
+  'passUnsentChange',
+  'fireForRewind',
+];
 
 /** Bugs in the reservation of disk space. Runs with these bugs start copies on full disks. */
 export const DISK_BUGS: readonly SimulatedBug[] = ['mergeWithoutRoom', 'eraseWithoutRoom'];

@@ -1,7 +1,14 @@
-import { type AttemptEnd, RUN_IDS, type RunReport, type WaitEnd } from '#contracts';
+import {
+  type AttemptEnd,
+  RUN_IDS,
+  type RunReport,
+  type SleepStart,
+  type WaitEnd,
+  type WorkerSettings,
+} from '#contracts';
 import type { SeededStream } from './random';
 import type { RunClient } from './run-client';
-import { type RunBody, type RunEvent, runsIn, type Step } from './run-rules';
+import { idsOfMessages, type RunBody, type RunEvent, runsIn, type Step } from './run-rules';
 
 const DIES_SHARE = 0.05;
 const FAILS_SHARE = 0.05;
@@ -24,7 +31,10 @@ export interface RunWorkerOptions {
   readonly name: string;
   readonly client: RunClient;
   readonly random: SeededStream;
-  /** Called when the result of an effect is acknowledged. */
+  readonly settings?: Partial<WorkerSettings>;
+  /** Called when a claim has reached the worker. */
+  readonly onStarted?: (run: RunBody) => void;
+  /** Called when the result of an effect or a take is acknowledged. */
   readonly onStored: (ns: string, run: RunBody, effect: string, value: string) => void;
   /** Called when a handler continues after a wait, without a replay. */
   readonly onResumed: () => void;
@@ -39,6 +49,8 @@ export class RunAttempt {
   private seq = 0;
   /** Whether the last report has left the run idle, because of `max_running`. */
   private isHeldBack = false;
+  /** The messages in the response to the last report. */
+  private messagesJson: string | undefined;
 
   constructor(
     private readonly options: RunWorkerOptions,
@@ -48,6 +60,7 @@ export class RunAttempt {
   ) {}
 
   async follow(): Promise<void> {
+    this.options.onStarted?.(this.run);
     await this.readJournal();
     for (const step of this.run.input) if (!(await this.take(step))) return;
     await this.end({ type: 'done', outputJson: JSON.stringify(Object.fromEntries(this.results)) });
@@ -59,7 +72,7 @@ export class RunAttempt {
     const events = await client.events(ns, run.key);
     for (const { body } of await client.objects(ns, `${RUN_IDS.result}${run.key}/`)) {
       const { name, kind, value } = body as Result;
-      if (kind !== 'error') this.results.set(name, value);
+      if (kind !== 'error') this.results.set(name, kind === 'messages' ? idsOfMessages(value).join() : value);
     }
     const offset = run.last_wait?.offset ?? events.map(({ type }) => type).lastIndexOf('waiting') + 1;
     this.mutedUntil =
@@ -68,7 +81,7 @@ export class RunAttempt {
     if (run.restart) this.restart = [{ type: 'restart', data: { offset } }];
   }
 
-  private async take([kind, name]: Step): Promise<boolean> {
+  private async take([kind, name, topic]: Step): Promise<boolean> {
     if (this.options.random.chance(FAILS_SHARE))
       return this.end({ type: 'retry', error: 'a scripted failure' });
     if (kind === 'emit')
@@ -76,6 +89,11 @@ export class RunAttempt {
     if (name === this.mutedUntil) this.mutedUntil = undefined;
     if (this.results.has(name) || isClosed(this.run, name)) return true;
     if (kind === 'once') return this.once(name);
+    if (kind === 'take') return this.takeMessages(name, topic);
+    if (kind === 'receive') {
+      const delayMs = this.options.random.pick([undefined, 150]);
+      return this.start('sleep', name, { receives: true, topic, delayMs });
+    }
     return kind === 'ask' ? this.ask(name) : this.start(kind, name);
   }
 
@@ -87,13 +105,25 @@ export class RunAttempt {
     return true;
   }
 
+  private async takeMessages(name: string, topic: string | undefined): Promise<boolean> {
+    if (!(await this.report({ take: { name, topic } }))) return false;
+    const ids = idsOfMessages(JSON.parse(this.messagesJson ?? 'null')).join();
+    this.results.set(name, ids);
+    this.options.onStored(this.ns, this.run, name, ids);
+    return true;
+  }
+
   private ask(id: string): Promise<boolean> {
     const timeoutMs = this.options.random.pick([undefined, 200]);
     return this.wait(id, { questions: [{ id, dataJson: '1', timeoutMs }] });
   }
 
-  private async start(type: 'sleep' | 'child', name: string): Promise<boolean> {
-    const start = { type, name, delayMs: 150, inputJson: CHILD };
+  private async start(
+    type: 'sleep' | 'child',
+    name: string,
+    sleep?: Omit<SleepStart, 'type' | 'name'>,
+  ): Promise<boolean> {
+    const start = { type, name, delayMs: 150, inputJson: CHILD, ...sleep };
     const reopens = type === 'sleep' && this.listener !== undefined && this.options.random.chance(0.3);
     const starts = reopens ? [start, { type: 'close_sleep', name } as const, start] : [start];
     if (!(await this.report({ starts }))) return false;
@@ -158,6 +188,7 @@ export class RunAttempt {
     const [reported] =
       result?.kind === 'call' && result.outcome.kind === 'done' ? result.outcome.results : [];
     this.isHeldBack = reported?.kind === 'reported' && reported.isHeldBack === true;
+    this.messagesJson = reported?.kind === 'reported' ? reported.messagesJson : undefined;
     return reported !== undefined && !random.chance(DIES_SHARE);
   }
 }

@@ -3,7 +3,19 @@ import { RUN_IDS, RUN_TYPES, UNFINISHED_STATUSES } from '#contracts';
 import { SimulationFailure } from './failure';
 
 /** A step of the script that is a run's input. */
-export type Step = readonly ['emit' | 'once' | 'ask' | 'sleep' | 'child', name: string];
+export type Step = readonly [
+  'emit' | 'once' | 'ask' | 'sleep' | 'child' | 'receive' | 'take',
+  name: string,
+  topic?: string,
+];
+
+export interface RunFiring {
+  readonly id: string;
+  readonly due_at?: string;
+  readonly missed?: number;
+  readonly object_id?: string;
+  readonly commit_seq?: number;
+}
 
 export interface RunBody {
   readonly id: string;
@@ -22,6 +34,11 @@ export interface RunBody {
   readonly root?: string;
   readonly paused?: boolean;
   readonly start_at?: string;
+  readonly attempts: number;
+  readonly sleeps?: readonly { readonly receives?: true; readonly topic?: string }[];
+  readonly topic?: string;
+  readonly taken_by?: string;
+  readonly trigger?: RunFiring;
 }
 
 export interface RunObject {
@@ -42,6 +59,11 @@ export const isUnfinished = ({ status }: RunBody): boolean =>
 
 export function runsIn(objects: readonly RunObject[]): readonly RunBody[] {
   return objects.flatMap(({ type, body }) => (type === RUN_TYPES.run ? (body as RunBody) : []));
+}
+
+/** Returns the ids in the result of a take. */
+export function idsOfMessages(messages: unknown): readonly string[] {
+  return (messages as readonly { readonly id: string }[]).map(({ id }) => id);
 }
 
 /** Checks the objects of a namespace at one position. */

@@ -16,7 +16,7 @@ export class RunWorker {
   constructor(private readonly options: RunWorkerOptions) {}
 
   async takeTurn(ns: string): Promise<void> {
-    const { name: owner, client, random } = this.options;
+    const { name: owner, client, random, settings } = this.options;
     const key = `${owner} ${++this.count}`;
     const claim = {
       ns,
@@ -29,7 +29,12 @@ export class RunWorker {
     };
     const request = {
       ...claim,
-      runs: { maxAttempts: 6, retryDelayMs: 20, listener: random.chance(LISTENS_SHARE) ? owner : undefined },
+      runs: {
+        maxAttempts: 6,
+        retryDelayMs: 20,
+        listener: random.chance(LISTENS_SHARE) ? owner : undefined,
+        ...settings,
+      },
       idempotency: { key, fingerprint: key },
     };
     const { last } = await client.repeat(`claim in ${ns}`, (engine, limit) =>

@@ -12,19 +12,20 @@ const PROGRESS_EVERY_MS = 10_000;
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
 /** Returns the flags that repeat a run, without those that select its seed. */
-function flagsOf({ steps, bug, distant, fullDisks, tenants }: RunArguments): string {
+function flagsOf({ steps, bug, distant, fullDisks, tenants, triggers }: RunArguments): string {
   const kind = fullDisks ? '--full-disks' : `--steps ${steps}`;
   return (
     kind +
     (bug === undefined ? '' : ` --bug ${bug}`) +
     (distant ? ' --distant' : '') +
-    (tenants ? ' --tenants' : '')
+    (tenants ? ' --tenants' : '') +
+    (triggers ? ' --triggers' : '')
   );
 }
 
 /** Runs seeds in worker processes. Resolves with the exit code: 1 if a seed failed, otherwise 0. */
 function runSeeds(args: RunArguments): Promise<number> {
-  const { seeds, firstSeed, steps, seconds: limit, bug, distant, fullDisks, tenants } = args;
+  const { seeds, firstSeed, steps, seconds: limit, bug, distant, fullDisks, tenants, triggers } = args;
   const startedMs = Date.now();
   // The first seeds usually find a planted bug. A second worker, or inlining, would cost more CPU time than it saves.
   const count = bug === undefined ? Math.min(MOST_WORKERS, availableParallelism(), seeds) : 1;
@@ -66,7 +67,7 @@ function runSeeds(args: RunArguments): Promise<number> {
           return;
         }
         current = nextSeed++;
-        worker.send({ seed: current, steps, distant, fullDisks, tenants } satisfies SeedTask);
+        worker.send({ seed: current, steps, distant, fullDisks, tenants, triggers } satisfies SeedTask);
       };
       worker.on('message', (result: SeedResult) => {
         report(result);

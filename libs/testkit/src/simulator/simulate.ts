@@ -39,6 +39,22 @@ export function simulateTenants(
   });
 }
 
+/** Runs one seed of messages and triggers. Their namespace moves between regions in even seeds, and home groups in odd ones. */
+export function simulateTriggers(
+  options: Pick<SimulationOptions, 'seed' | 'steps' | 'bug'>,
+): Promise<SimulationOutcome> {
+  const { seed } = options;
+  const regional = seed % 2 === 0;
+  return simulate({
+    ...options,
+    triggers: true,
+    regional,
+    sharded: !regional,
+    traits: seed % 5 < 2 ? ['pauses'] : [],
+    tuning: { emptyGroupMs: 600 },
+  });
+}
+
 /** Runs one seed of copies on disks of random fullness. */
 export function simulateFullDisks(seed: number): Promise<SimulationOutcome<FullDiskReport>> {
   const copies = new FullDiskRun(seed);

@@ -43,6 +43,8 @@ import { TENANT_PREFIX, Tenants } from './tenants/tenants';
 import { Trace } from './trace';
 import { drawTraits, type Trait } from './traits';
 import { Traveler } from './traveler';
+import { ORIGIN } from './triggers/definitions';
+import { Waking } from './triggers/waking';
 import { WallClocks } from './wall-clocks';
 import { WatchingClient } from './watching-client';
 import { BATCHES, OBJECTS, type World } from './world';
@@ -63,6 +65,8 @@ export interface SimulationOptions {
   readonly tenants?: boolean;
   /** Whether a pool of workers serves some of these tenants. */
   readonly pool?: boolean;
+  /** Whether messages and triggers replace the other clients. See `simulateTriggers`. */
+  readonly triggers?: boolean;
   /** Whether the cluster has two home groups, and its nodes one or two shards; by default in every seventh seed. */
   readonly sharded?: boolean;
   /** The number of shards of every node; by default it may change at each start. */
@@ -112,6 +116,7 @@ export interface SimulationReport {
   readonly runs: Running['sights'] | undefined;
   readonly tenants: Tenants['sights'] | undefined;
   readonly pool: Pool['sights'] | undefined;
+  readonly wakes: Waking['sights'] | undefined;
   readonly streams: number;
   /** `unknown` if the history exceeded the limit of the linearizability checker. */
   readonly history: 'linearizable' | 'unknown';
@@ -140,7 +145,7 @@ export class Simulation implements World {
   readonly scheduler = new Scheduler(this.trace);
   readonly quality = { ...GOOD_LINKS };
   readonly random: SeededStream;
-  readonly decided = new DecidedHistory([OBJECTS, BATCHES, TRUNK, ...ROAMING]);
+  readonly decided: DecidedHistory;
   readonly hosts = new Map<MemberId, SimHost>();
   readonly network: SimNetwork;
   readonly bus: SimBus | undefined;
@@ -167,6 +172,9 @@ export class Simulation implements World {
   private readonly running: Running | undefined;
   private readonly tenants: Tenants | undefined;
   private readonly pool: Pool | undefined;
+  private readonly waking: Waking | undefined;
+  /** False if tenants or triggers replace the usual clients, watchers and operators. */
+  private readonly hasClients: boolean;
   private checks: (() => void)[] = [];
   private failure: Error | undefined;
   private steps = 0;
@@ -177,6 +185,11 @@ export class Simulation implements World {
   constructor(private readonly options: SimulationOptions) {
     const { seed, bug } = options;
     this.bug = bug;
+    this.hasClients = !options.tenants && !options.triggers;
+    // Rewinds and runs put a value more than once.
+    this.decided = options.triggers
+      ? new DecidedHistory([ORIGIN], () => true)
+      : new DecidedHistory([OBJECTS, BATCHES, TRUNK, ...ROAMING]);
     this.homeGroups = (options.sharded ?? (seed % 7 === 0 && bug === undefined)) ? 2 : 1;
     this.forgets = options.forgets ?? (seed % 3 === 0 || bug === 'tendFrozen');
     this.random = new SeededStream(seed).fork('simulation');
@@ -202,7 +215,7 @@ export class Simulation implements World {
     this.regions = isRegional ? REGIONS : ONE_REGION;
     this.makeHosts(shape.chance(0.25) || isRegional ? 5 : 3);
     this.clients = new Clients(this, this.random);
-    this.watchers = options.tenants ? [] : this.makeWatchers(shape, isRegional);
+    this.watchers = this.hasClients ? this.makeWatchers(shape, isRegional) : [];
     const drawn = FAULTS.filter(() => shape.chance(0.5));
     this.enabled = options.faults ?? (bug && REVEALING_FAULTS[bug]) ?? drawn;
     const faults = this.enabled.length > 0 ? this.enabled : FAULTS;
@@ -220,8 +233,9 @@ export class Simulation implements World {
       ? new Tenants({ ...ofTenants, random: this.random.fork('tenants') })
       : undefined;
     this.pool = options.pool ? new Pool({ ...ofTenants, random: this.random.fork('pool') }) : undefined;
+    this.waking = options.triggers ? new Waking({ ...about, random: this.random.fork('wakes') }) : undefined;
     this.moves =
-      isRegional && !options.tenants ? new Moves({ ...about, random: this.random.fork('moves') }) : undefined;
+      isRegional && this.hasClients ? new Moves({ ...about, random: this.random.fork('moves') }) : undefined;
     // Forks would only slow down the search for a planted bug elsewhere.
     const hasForks = bug === undefined ? this.traits.has('forks') : FORK_BUGS.includes(bug);
     this.forking = hasForks ? new Forking({ ...about, random: this.random.fork('forks') }) : undefined;
@@ -251,7 +265,7 @@ export class Simulation implements World {
     this.isWholeRun = true;
     for (const host of this.hosts.values()) host.boot();
     if (this.homeGroups > 1) this.membership.startShards();
-    if (this.tenants === undefined) this.clients.start();
+    if (this.hasClients) this.clients.start();
     else this.clients.stop();
     this.tenants?.start();
     for (const watcher of this.watchers) watcher.start();
@@ -260,7 +274,8 @@ export class Simulation implements World {
     this.forking?.start();
     this.running?.start();
     this.pool?.start();
-    if (this.tenants === undefined) this.indexing.start();
+    this.waking?.start();
+    if (this.hasClients) this.indexing.start();
     this.traveler?.start();
     this.stranded?.start();
     this.faults.start();
@@ -294,6 +309,7 @@ export class Simulation implements World {
       runs: this.running?.sights,
       tenants: this.tenants?.sights,
       pool: this.pool?.sights,
+      wakes: this.waking?.sights,
       streams: this.watchers.reduce((sum, { streams }) => sum + streams, 0),
       history,
       moves: this.moves?.completed ?? 0,
@@ -380,6 +396,7 @@ export class Simulation implements World {
     this.running?.end();
     this.tenants?.end();
     this.pool?.end();
+    this.waking?.end();
     this.indexing.end();
     this.traveler?.end();
     this.stranded?.end();
@@ -394,6 +411,7 @@ export class Simulation implements World {
       (this.running?.isDone ?? true) &&
       (this.tenants?.isDone ?? true) &&
       (this.pool?.isDone ?? true) &&
+      (this.waking?.isDone ?? true) &&
       (this.stranded?.isDone ?? true) &&
       haveAppliedThrough(decided, this.rules, this.hosts);
     await this.until(hasProgressed, deadlineMs);

@@ -7,6 +7,7 @@ export interface SeedTask {
   readonly distant: boolean;
   readonly fullDisks: boolean;
   readonly tenants: boolean;
+  readonly triggers: boolean;
 }
 
 export interface SeedResult {
@@ -23,9 +24,10 @@ if (bug !== undefined) plantBug(bug);
 // This loads the product, so it must come after the patches.
 const simulator = import('./simulate.js');
 
-process.on('message', ({ seed, steps, distant, fullDisks, tenants }: SeedTask) => {
-  void simulator.then(async ({ simulate, simulateFullDisks, simulateTenants }) => {
-    const run = tenants ? simulateTenants : simulate;
+process.on('message', ({ seed, steps, distant, fullDisks, tenants, triggers }: SeedTask) => {
+  void simulator.then(async ({ simulate, simulateFullDisks, simulateTenants, simulateTriggers }) => {
+    const ofScenario = triggers ? simulateTriggers : simulateTenants;
+    const run = tenants || triggers ? ofScenario : simulate;
     const outcome = await (fullDisks ? simulateFullDisks(seed) : run({ seed, steps, bug, distant }));
     const result: SeedResult = outcome.passed
       ? {
