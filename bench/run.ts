@@ -20,6 +20,7 @@ import { stallsBench } from './stalls/stalls-bench';
 import { storageBench } from './storage/storage-bench';
 import { streamsBench } from './streams/streams-bench';
 import { tenantsBench } from './tenants/tenants-bench';
+import { triggersBench } from './triggers/triggers-bench';
 import { distanceBench } from './watch/distance-bench';
 import { watchBench } from './watch/watch-bench';
 import { CONNECTIONS } from './workload';
@@ -36,6 +37,7 @@ interface Settings {
   readonly divisor: number;
   readonly days: number;
   readonly tenants: number;
+  readonly schedules: number;
   readonly print: (line: string) => void;
 }
 
@@ -134,6 +136,10 @@ const BENCHES: Readonly<Record<string, Bench>> = {
     seconds: 15,
     run: tenantsBench,
   },
+  triggers: {
+    about: 'a put until its handler, the cost of filters, and 100000 schedules that are due at once',
+    run: triggersBench,
+  },
   distance: {
     about: 'latency of watch events in a distant region, with and without NATS and a replica',
     run: distanceBench,
@@ -178,6 +184,11 @@ Options of tenants:
   --tenants N       number of namespaces (default 100000); the pool serves a tenth
   --seconds N       length of an idle period (default 15)
 
+Options of triggers:
+  --rows A,B        only these of latency, filters, schedules
+  --schedules N     number of schedules (default 100000)
+  --seconds N       scales the samples of latency, and the turns of filters
+
 Options of stalls:
   --rows A,B        only these of tags, objects, large, json, operands, streams, calls
   --baseline PATH   measures bin/agentstate of another build instead
@@ -199,6 +210,7 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
         divisor: { type: 'string', default: '1' },
         days: { type: 'string', default: '30' },
         tenants: { type: 'string', default: '100000' },
+        schedules: { type: 'string', default: '100000' },
         full: { type: 'boolean', default: false },
       },
     });
@@ -211,8 +223,9 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
     const divisor = Number(values.divisor);
     const days = Number(values.days);
     const tenants = Number(values.tenants);
+    const schedules = Number(values.schedules);
     const isWhole = (value: number): boolean => Number.isSafeInteger(value) && value > 0;
-    if (![rounds, seconds, connections, divisor, days, tenants, objects ?? 1].every(isWhole))
+    if (![rounds, seconds, connections, divisor, days, tenants, schedules, objects ?? 1].every(isWhole))
       return undefined;
     const print = (line: string): void => {
       process.stdout.write(`${line}\n`);
@@ -236,6 +249,7 @@ function parseRun(args: readonly string[]): (() => Promise<void>) | undefined {
         divisor,
         days,
         tenants,
+        schedules,
         print,
       });
     };

@@ -9,6 +9,11 @@ import { storeObjects } from '../store-objects';
 import type { LoadRequest } from '../workload';
 
 export const MEMORY_MIB = 512;
+/** The settings of a node in a container with that memory. */
+export const SMALL_NODE = {
+  MEMORY_LIMIT_BYTES: `${MEMORY_MIB}MiB`,
+  NODE_OPTIONS: `--max-old-space-size=${MEMORY_MIB / 2}`,
+};
 const PREFIXES = ['t/free/', 't/team/', 't/enterprise/'];
 const QUOTA_OBJECTS = 10;
 const SETTINGS = { quota: { objects: QUOTA_OBJECTS, bytes: 1_000_000 }, indexes: ['$.status'] };
@@ -38,12 +43,7 @@ export class TenantCluster {
   ) {}
 
   static async start(folder: string, tenants: number): Promise<TenantCluster> {
-    const environment = {
-      MEMORY_LIMIT_BYTES: `${MEMORY_MIB}MiB`,
-      NODE_OPTIONS: `--max-old-space-size=${MEMORY_MIB / 2}`,
-      RAFT_GROUPS: '3',
-    };
-    return new TenantCluster(tenants, await agentstateNodes(folder, environment));
+    return new TenantCluster(tenants, await agentstateNodes(folder, { ...SMALL_NODE, RAFT_GROUPS: '3' }));
   }
 
   get urls(): readonly string[] {
