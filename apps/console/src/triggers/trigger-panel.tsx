@@ -1,5 +1,6 @@
 import { type ReactNode, useState } from 'react';
 import { useSession } from '../api/session';
+import { textAt } from '../conversations/fields';
 import { LinkedRun } from '../conversations/runs/continuation';
 import { navigate, useRoute } from '../shell/route';
 import { dayAndClock } from '../values/format';
@@ -39,7 +40,8 @@ export function TriggerPanel({ id }: { id: string }): ReactNode {
 }
 
 function Details({ ns, trigger }: Props): ReactNode {
-  const { next_at: nextAt, last_run: lastRun, gap_at: gapAt } = trigger;
+  const { next_at: nextAt, gap_at: gapAt } = trigger;
+  const lastRun = textAt(trigger, 'last_run');
   return (
     <>
       <div className="row wrap">
@@ -54,7 +56,7 @@ function Details({ ns, trigger }: Props): ReactNode {
             Next: {dayAndClock(nextAt)}
           </time>
         )}
-        {lastRun !== null && <LinkedRun ns={ns} id={lastRun} label="Last" />}
+        {lastRun !== undefined && <LinkedRun ns={ns} id={lastRun} label="Last" />}
       </div>
       {gapAt !== null && (
         <p className="notice warn">
@@ -90,14 +92,15 @@ function Pause({ ns, trigger: { id, paused } }: Props): ReactNode {
 }
 
 function Delete({ ns, trigger: { id } }: Props): ReactNode {
-  const mayDelete = useSession().may('DELETE', ns);
+  const { may } = useSession();
+  const mayDelete = may('DELETE', ns) || may('PUT', ns);
   const [isAsking, setIsAsking] = useState(false);
   return (
     <>
       <button
         className="small"
         disabled={!mayDelete}
-        title={mayDelete ? undefined : 'Deleting needs a token with DELETE'}
+        title={mayDelete ? undefined : 'Deleting needs a token with DELETE or PUT'}
         onClick={() => setIsAsking(true)}
       >
         Delete…

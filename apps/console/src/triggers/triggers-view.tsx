@@ -1,6 +1,7 @@
 import { ZapIcon } from '@primer/octicons-react';
 import type { ReactNode } from 'react';
 import { useLiveReads } from '../api/changes';
+import { at, textAt } from '../conversations/fields';
 import { useRoute } from '../shell/route';
 import { clipped, preview } from '../values/json';
 import { Relative } from '../values/labels';
@@ -60,7 +61,7 @@ export function TriggersView(): ReactNode {
 }
 
 function Row({ trigger }: { trigger: ListedTrigger }): ReactNode {
-  const { id, agent, next_at: nextAt, last_run: lastRun } = trigger;
+  const { id, next_at: nextAt } = trigger;
   return (
     <tr>
       <td>
@@ -70,20 +71,22 @@ function Row({ trigger }: { trigger: ListedTrigger }): ReactNode {
         <bdi>{firingText(trigger)}</bdi>
       </td>
       <td className="muted wide-only">
-        <bdi>{agent ?? '–'}</bdi>
+        <bdi>{clipped(textAt(trigger, 'agent') ?? '–', 60)}</bdi>
       </td>
       <td>
         <TriggerState trigger={trigger} />
       </td>
       <td className="number muted">{nextAt === null ? '–' : <Relative ts={nextAt} />}</td>
       <td className="muted wide-only">
-        <bdi>{clipped(lastRun ?? '–', 10)}</bdi>
+        <bdi>{clipped(textAt(trigger, 'last_run') ?? '–', 10)}</bdi>
       </td>
     </tr>
   );
 }
 
-function firingText({ cron, time_zone: timeZone, every_seconds: seconds, changes }: ListedTrigger): string {
-  if (cron) return `${clipped(cron, 60)} (${clipped(timeZone ?? 'UTC', 40)})`;
-  return changes ? `On changes ${preview(changes)}` : `Every ${preview(seconds)} s`;
+function firingText(trigger: ListedTrigger): string {
+  const cron = textAt(trigger, 'cron');
+  if (cron) return `${clipped(cron, 60)} (${clipped(textAt(trigger, 'time_zone') ?? 'UTC', 40)})`;
+  const changes = at(trigger, 'changes');
+  return changes ? `On changes ${preview(changes)}` : `Every ${preview(at(trigger, 'every_seconds'))} s`;
 }

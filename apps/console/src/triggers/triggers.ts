@@ -3,15 +3,12 @@ import type { UseQueryResult } from '@tanstack/react-query';
 import type { Namespace, Page, Trigger } from '#client';
 import { listing, LIVE, sample, useRead } from '../api/reads';
 
-/** A trigger as a list returns it. The SDK's lists have no cursors. */
-export interface ListedTrigger extends Pick<
-  Trigger,
-  'id' | 'cron' | 'changes' | 'agent' | 'paused' | 'state' | 'reason'
-> {
-  readonly time_zone: string | null;
-  readonly every_seconds: number | null;
+/**
+ * The fields that the server derives for a trigger in a list. The SDK's lists have no cursors. A client can write any value into
+ * the other fields of a paused trigger, so those must be read like stored data.
+ */
+export interface ListedTrigger extends Pick<Trigger, 'id' | 'paused' | 'state' | 'reason'> {
   readonly next_at: string | null;
-  readonly last_run: string | null;
   readonly gap_at: string | null;
 }
 

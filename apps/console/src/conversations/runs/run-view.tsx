@@ -72,7 +72,7 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
       )}
       {dueMs !== undefined && <Unclaimed dueMs={dueMs} run={run} />}
       {run.hasChildren && <Children ns={ns} run={run} />}
-      {run.mayReceive && <TakenMessages ns={ns} run={run} />}
+      {attempts > 0 && <TakenMessages ns={ns} run={run} />}
       {attempts > 0 && <Effects ns={ns} shown={shown} />}
     </section>
   );

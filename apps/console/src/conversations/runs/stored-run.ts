@@ -49,8 +49,6 @@ export interface StoredRun {
   readonly takenBy: string | undefined;
   /** The id of the trigger that has sent it. */
   readonly trigger: string | undefined;
-  /** Only such a run can have taken messages. */
-  readonly mayReceive: boolean;
 }
 
 /** Returns a field if it is a valid time. */
@@ -97,7 +95,6 @@ export function runsIn(objects: readonly (StoredObject | null)[]): StoredRun[] {
       topic: nameAt(body, 'topic'),
       takenBy: nameAt(body, 'taken_by'),
       trigger: nameAt(at(body, 'trigger'), 'id'),
-      mayReceive: at(body, 'wakes') === true,
     };
   });
 }

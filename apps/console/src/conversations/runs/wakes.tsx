@@ -47,8 +47,10 @@ export function Firing({ ns, run: { trigger, body } }: Props): ReactNode {
 export function TakenMessages({ ns, run }: Props): ReactNode {
   const [rows, setRows] = useState(ROWS);
   const { id, thread } = run.body;
-  const { data: found = [], error } = useRead([LIVE, 'taken', ns, id, rows], async (client) => {
-    const query = { type: RUN, tags: { thread, taken_by: id }, order: '-commit_seq' } as const;
+  // A finished run takes no more messages.
+  const key = [run.isFinished ? run.stored.commit_seq : LIVE, 'taken', ns, id, rows];
+  const { data: found = [], error } = useRead(key, async (client) => {
+    const query = { type: RUN, tags: { thread, 'runs.taken_by': id }, order: '-commit_seq' } as const;
     const all = await client
       .namespace(ns)
       .query(query, { limit: rows + 1, pageSize: MOST_ROWS })
