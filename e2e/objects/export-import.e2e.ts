@@ -1,9 +1,11 @@
 import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { Client } from '#client';
+import { Client, type RunHandler } from '#client';
 import { IMPORT_MEDIA_TYPE } from '#contracts';
 import { Scratch } from '../../tools/launcher/scratch';
+import { until } from '../../tools/launcher/until';
+import { whileServing } from '../launcher/served-run';
 
 // Goal: data moves out and in unchanged, and a failed import says where it stopped. Method: pipe the commands in a shell.
 
@@ -118,6 +120,41 @@ test('the largest and the deepest objects are imported, also beyond the memory f
     body: { commits: [{ objects: [{ id: 'a', body: 'x'.repeat(1_048_576) }] }] },
   };
   await expect(client.request('POST', '/v1/limits/import', request)).rejects.toMatchObject({ status: 413 });
+});
+
+test('the queue of an agent is rebuilt with its runs and messages, also by a second import', async () => {
+  const runs = client.runs('queued');
+  await runs.send('t', null, { id: 'z', agent: 'clerk' });
+  await runs.send('t', 'hello', { id: 'a', agent: 'clerk', ifBusy: 'join' });
+  await sh('agentstate export queued > queued.jsonl; agentstate import queued-copy queued.jsonl');
+  const copy = client.runs('queued-copy');
+  await copy.send('t', 'later', { id: 'later', agent: 'clerk', ifBusy: 'join' });
+  await sh('agentstate import queued-copy queued.jsonl');
+  const handler: RunHandler = async ({ receive }) => (await receive('all')).map(({ id }) => id);
+  const { output } = await whileServing(copy, handler, { agent: 'clerk' }, () => copy.wait('z'));
+  expect(output).toEqual(['a', 'later']);
+});
+
+test('imported triggers are paused until they are resumed', async () => {
+  await sh(`
+    agentstate triggers put waking yearly --cron '0 7 1 1 *' --time-zone Asia/Tokyo --input 12345678901234567890
+    agentstate triggers put waking triage --prefix tickets/ --where '$.status=open'
+    agentstate put waking tickets/exported '{"status":"closed"}'
+    agentstate export waking | agentstate import waking-copy`);
+  const copy = client.runs('waking-copy');
+  expect(await copy.triggers.list()).toMatchObject([
+    { id: 'triage', state: 'paused' },
+    { id: 'yearly', state: 'paused', timeZone: 'Asia/Tokyo', input: 12345678901234567890n },
+  ]);
+  const resumed = await sh(`
+    agentstate put waking-copy tickets/paused '{"status":"open"}'
+    agentstate triggers resume waking-copy triage
+    agentstate put waking-copy tickets/resumed '{"status":"open"}'`);
+  expect(resumed).toMatchObject({ code: 0 });
+  await until('the firing', async () => (await copy.list()).length > 0);
+  expect(await copy.list()).toMatchObject([{ trigger: { objectId: 'tickets/resumed' } }]);
+  await sh('agentstate triggers pause waking-copy triage; agentstate triggers delete waking-copy yearly');
+  expect(await copy.triggers.list()).toMatchObject([{ id: 'triage', state: 'paused' }]);
 });
 
 test('a stream with a time to live expires in a file, too', async () => {

@@ -24,7 +24,7 @@ test('a stored trigger is a definition, and gets the retention of its runs unles
   const stored = { id: 'daily', cron: '0 7 * * *', time_zone: 'Asia/Tokyo', agent: null, next_at: 'soon' };
   const { client, seen } = recording(Response.json(stored));
   const trigger = await client.runs('a').triggers.get('daily');
-  expect(trigger).toMatchObject({ timeZone: 'Asia/Tokyo', nextAt: 'soon', lastRun: null });
+  expect(trigger).toMatchObject({ timeZone: 'Asia/Tokyo', nextAt: 'soon', lastRun: null, namespace: 'a' });
   await client.runs('a').triggers.put('daily', { ...trigger, paused: true });
   const { triggers } = client.runs('a', { retentionSeconds: 60 });
   await triggers.put('often', { everySeconds: 5 });

@@ -115,8 +115,10 @@ function bodyOf(definition: TriggerDefinition): string {
   return wellFormedJson(body);
 }
 
-function triggerOf<Input>(json: unknown): Trigger<Input> {
-  const fields = objectOf<Record<string, unknown>>(json);
+/** For a token without `GET`, the response has only the id and the state. */
+function triggerOf<Input>(json: unknown, namespace: string): Trigger<Input> {
+  const given = objectOf<Record<string, unknown>>(json);
+  const fields: Record<string, unknown> = { namespace, paused: given['state'] === 'paused', ...given };
   const renamed = Object.entries(TRIGGER_FIELDS).map(([name, field]) => [name, fields[field] ?? null]);
   return Object.fromEntries(renamed) as Trigger<Input>;
 }
@@ -136,12 +138,15 @@ export class Triggers<Input = unknown> {
   /** Creates a trigger, or replaces its whole definition. Repeating the call changes nothing. */
   async put(id: string, definition: TriggerDefinition<Input>): Promise<Trigger<Input>> {
     const retentionSeconds = definition.retentionSeconds ?? this.retentionSeconds;
-    return triggerOf((await this.write('PUT', id, bodyOf({ ...definition, retentionSeconds }))).json);
+    return triggerOf(
+      (await this.write('PUT', id, bodyOf({ ...definition, retentionSeconds }))).json,
+      this.ns,
+    );
   }
 
   /** Returns a trigger. */
   async get(id: string): Promise<Trigger<Input>> {
-    return triggerOf((await this.request('GET', pathOf(id))).json);
+    return triggerOf((await this.request('GET', pathOf(id))).json, this.ns);
   }
 
   /** Returns the triggers in the order of their ids. */
@@ -153,7 +158,7 @@ export class Triggers<Input = unknown> {
       },
       { pageSize: PAGE_TRIGGERS, limit },
     );
-    return (await pages.all()).map((json) => triggerOf(json));
+    return (await pages.all()).map((json) => triggerOf(json, this.ns));
   }
 
   /** Deletes a trigger. The runs that it has sent remain. */
