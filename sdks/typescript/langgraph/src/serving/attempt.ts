@@ -1,6 +1,12 @@
 // One attempt of a run: it starts or resumes the graph, and returns a result or questions.
 import { isDeepStrictEqual } from 'node:util';
-import { AgentStateError, type RunContext, RunFailed, RunInterrupted } from '@agentstate/client';
+import {
+  AgentStateError,
+  type RunContext,
+  RunFailed,
+  RunInterrupted,
+  type WorkerRunContext,
+} from '@agentstate/client';
 import { WorkUnit } from '@agentstate/client/session-log';
 import { mergeConfigs, type RunnableConfig } from '@langchain/core/runnables';
 import { Command, GraphDrained, isGraphDrained } from '@langchain/langgraph';
@@ -11,6 +17,7 @@ import { closeTurn, messagesIn } from './closing.js';
 import type { Graph } from './graph.js';
 import { Output } from './output.js';
 import { Position } from './position.js';
+import { Steering } from './steering.js';
 import { RUN, Steps } from './steps.js';
 import { Tasks } from './tasks.js';
 import { checkSaver, separateCaches, tenantConfig, withStore } from './tenants.js';
@@ -35,6 +42,8 @@ export class Attempt {
   private readonly thread: Thread;
   private readonly tasks: Tasks;
   private readonly timeouts: Timeouts;
+  private readonly steering: Steering | undefined;
+  private readonly input: unknown;
   private readonly questions = new Map<string, Promise<unknown>>();
 
   constructor(
@@ -42,6 +51,7 @@ export class Attempt {
     saver: AgentStateSaver,
     private readonly run: RunContext,
     private readonly modes: readonly string[],
+    steering: boolean | 'decline',
   ) {
     checkSaver(saver, run);
     const fenced = saver.injected(run).fencedBy(run.thread, run.lease);
@@ -53,6 +63,11 @@ export class Attempt {
     this.thread = new Thread(graph, this.steps.observe(fenced), run);
     separateCaches(run);
     this.timeouts = new Timeouts(this.thread.graph, this.tasks, this.steps);
+    if (steering && run.canReceive)
+      this.steering = new Steering(run as WorkerRunContext, this.thread, this.steps, steering === 'decline');
+    // A message has the same effect whether it is taken or becomes a run.
+    const isText = steering && typeof run.input === 'string';
+    this.input = isText ? { messages: [{ role: 'user', content: run.input }] } : run.input;
   }
 
   advance(given: Config): Promise<unknown> {
@@ -61,7 +76,7 @@ export class Attempt {
     return this.root.hold(
       this.run,
       () =>
-        this.runTurn(config).catch(async (error: unknown) => {
+        this.runTurns(config).catch(async (error: unknown) => {
           // A stopped child continues from its last step if its parent is retried.
           if (this.run.isStopped && !this.run.parent) await this.keepPartialResponse();
           throw error;
@@ -70,29 +85,47 @@ export class Attempt {
     );
   }
 
-  private async runTurn(config: Config): Promise<unknown> {
-    const { run, thread } = this;
+  private async runTurns(config: Config): Promise<unknown> {
+    const { steering } = this;
     const position = await this.position();
     await this.output.begin(await position?.unfinished());
     if (await position?.isAtBreakpoint()) return this.outputOf(position?.state.values);
+    if (position) await steering?.resume(position);
     this.steps.begin(position?.firstStep());
-    let answers = position?.answers();
     // For LangGraph, `null` continues the previous run.
-    let input = position ? null : (run.input ?? {});
-    const given: unknown[] = [];
-    for (let fork = position?.fork; ; fork = undefined) {
-      given.push(answers);
+    let values = await this.runTurn(position ? null : (this.input ?? {}), config, position);
+    for (let input = await steering?.nextTurn(); input; input = await steering?.nextTurn()) {
+      await this.output.begin();
+      this.steps.begin(undefined);
+      values = await this.runTurn(input, config);
+    }
+    return this.outputOf(values);
+  }
+
+  /** Calls the graph until it ends, or a message declines its interrupts. Returns its last values. */
+  private async runTurn(first: unknown, config: Config, position?: Position): Promise<unknown> {
+    const { thread } = this;
+    let answers = position?.answers();
+    const given = [answers];
+    for (let input = first, fork = position?.fork; ; input = null, fork = undefined) {
       if (answers) input = new Command({ resume: answers });
-      const { interrupts, values } = await this.timeouts.around(config, (limited) =>
+      const { interrupts, values, isPaused } = await this.timeouts.around(config, (limited) =>
         this.stream(input, limited, fork),
       );
-      if (interrupts.length === 0) return this.outputOf(values);
+      if (interrupts.length === 0 && !isPaused) return values;
       const reached = await Position.at(thread, await thread.state());
-      answers = await this.ask(interrupts, reached);
-      if (given.some((one) => isDeepStrictEqual(one, answers)))
-        throw new RunFailed(
-          'the graph repeats an answered interrupt; give the subgraph with it a checkpointer',
-        );
+      if (isPaused) {
+        await this.steering?.deliver(reached);
+        answers = undefined;
+      } else {
+        answers = await this.ask(interrupts, reached);
+        if (!answers) return values;
+        if (given.some((one) => isDeepStrictEqual(one, answers)))
+          throw new RunFailed(
+            'the graph repeats an answered interrupt; give the subgraph with it a checkpointer',
+          );
+        given.push(answers);
+      }
       await this.output.begin(await reached.unfinished());
     }
   }
@@ -102,6 +135,7 @@ export class Attempt {
     const { run, thread } = this;
     const hasBegun = run.isReplaying || run.output.some(({ step }) => step);
     const state = await thread.state().catch(UnreadableState.ignore);
+    await this.steering?.recover(state);
     if (state) {
       const position = await Position.own(thread, state, hasBegun);
       position?.checkNodes();
@@ -109,7 +143,8 @@ export class Attempt {
       if (hasBegun && !state.metadata?.[RUN] && !isEdit(state.metadata))
         throw new RunFailed(state.metadata ? TAKEN_THREAD : LOST_THREAD);
     }
-    await closeTurn(thread, state ?? (await thread.rollBack()), { nextInput: run.input });
+    await closeTurn(thread, state ?? (await thread.rollBack()), { nextInput: this.input });
+    await this.steering?.catchUp();
     return undefined;
   }
 
@@ -118,7 +153,7 @@ export class Attempt {
     input: unknown,
     given: RunnableConfig,
     fork: object | undefined,
-  ): Promise<{ interrupts: Interrupt[]; values: unknown }> {
+  ): Promise<{ interrupts: Interrupt[]; values: unknown; isPaused: boolean }> {
     const { run, modes, steps, thread } = this;
     const configurable = { thread_id: run.thread, ...fork, ...tenantConfig(run) };
     const streaming = new AbortController();
@@ -140,6 +175,7 @@ export class Attempt {
     };
     const interrupts = new Map<string, Interrupt>();
     let values: unknown;
+    let isPaused = false;
     try {
       for await (const found of await thread.agent.stream(input, config)) {
         const [path, mode, chunk] = (modes.length > 0 ? found : [[], ...found]) as [
@@ -154,11 +190,12 @@ export class Attempt {
       }
       if (this.output.hasDrainedTool && interrupts.size === 0) throw new GraphDrained();
     } catch (error) {
-      throw await this.endOf(error);
+      isPaused = isGraphDrained(error) && steps.endPause();
+      if (!isPaused) throw await this.endOf(error);
     }
     // After a step whose results were all cached, LangGraph turns a later abort into an unhandled rejection.
     run.signal.removeEventListener('abort', abort);
-    return { interrupts: [...interrupts.values()], values };
+    return { interrupts: [...interrupts.values()], values, isPaused };
   }
 
   /** Returns the error that ends the attempt. */
@@ -176,8 +213,14 @@ export class Attempt {
     return error;
   }
 
-  /** Returns the answers by the ids of their interrupts, or ends the attempt with the open questions. */
-  private async ask(interrupts: readonly Interrupt[], position: Position): Promise<Record<string, unknown>> {
+  /**
+   * Returns the answers by the ids of their interrupts, or `undefined` if a message has declined them. Otherwise it ends
+   * the attempt with the open questions.
+   */
+  private async ask(
+    interrupts: readonly Interrupt[],
+    position: Position,
+  ): Promise<Record<string, unknown> | undefined> {
     const { run } = this;
     const ids = position.questionIds();
     const warn = (problem: string): void =>
@@ -189,14 +232,20 @@ export class Attempt {
       warn(
         `node "${node}" calls a model before an interrupt, whose value can change when the node runs again`,
       );
-    const entries = interrupts.map(async ({ id, value }) => {
+    const unanswered = new Map<string, unknown>();
+    for (const { id, value } of interrupts) {
       const [question, data] = [ids.get(id) ?? id, plain(value)];
       const answer = run.answerOf(question);
-      if (answer && !isDeepStrictEqual(asJson(answer.data), asJson(data ?? null)))
+      if (!answer) unanswered.set(question, data);
+      else if (!isDeepStrictEqual(asJson(answer.data), asJson(data ?? null)))
         warn('the value of an answered interrupt has changed');
-      return [id, answer ? answer.value : await this.question(question, data)] as const;
-    });
-    return Object.fromEntries(await Promise.all(entries));
+    }
+    const askAll = (): Promise<unknown> =>
+      Promise.all([...unanswered].map(([id, data]) => this.question(id, data)));
+    if (unanswered.size > 0 && this.steering?.declines) {
+      if (await this.steering.askOrDecline([...unanswered.keys()], askAll)) return undefined;
+    } else await askAll();
+    return Object.fromEntries(interrupts.map(({ id }) => [id, run.answerOf(ids.get(id) ?? id)?.value]));
   }
 
   /** LangGraph reports interrupts at the end of their step, which a waiting node can delay for days. */

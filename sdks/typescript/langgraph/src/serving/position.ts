@@ -32,8 +32,8 @@ export class Position {
     readonly state: State,
     /** If `state` is an edit: the earlier edits, newest first, and then the state that the graph has left. */
     private readonly earlier: readonly State[],
-    /** The latest checkpoint of the root graph, and of each subgraph that its current step has started. */
-    private readonly latest: ReadonlyMap<string, CheckpointTuple>,
+    /** Newest first: the latest checkpoint of each subgraph that the current step has started, and of the root graph. */
+    readonly latest: ReadonlyMap<string, CheckpointTuple>,
   ) {
     this.unedited = earlier.at(-1) ?? state;
     this.writes = [...latest.values()].flatMap(({ pendingWrites = [] }) => pendingWrites);

@@ -12,6 +12,11 @@ export interface RunGraphOptions {
   readonly context?: PerRun<Readonly<Record<string, unknown>>>;
   /** Modes of LangGraph's stream, such as `custom`. Each chunk becomes the output `{ mode, data }`. */
   readonly streamMode?: string | readonly string[];
+  /**
+   * Makes the run take the messages that were sent with `ifBusy: 'join'`, and add them to `messages` before the model's
+   * next call. During an `interrupt` they wait; with `'decline'`, they end that turn instead.
+   */
+  readonly steering?: boolean | 'decline';
 }
 
 /**
@@ -32,14 +37,30 @@ export function runGraph(
     throw new TypeError(
       'the graph has no AgentStateSaver; use builder.compile({ checkpointer: new AgentStateSaver(client) })',
     );
+  checkSteering(graph, { ...(typeof config === 'function' ? {} : config), ...options }.steering);
   // The saver and the store work without the package @langchain/langgraph.
   const loaded = import('./version-check.js')
     .then(({ checked }) => checked)
     .then(() => import('./attempt.js'));
   return async (run) => {
     const given = { ...(typeof config === 'function' ? await config(run) : config), ...options };
+    checkSteering(graph, given.steering);
     const context = typeof given.context === 'function' ? await given.context(run) : given.context;
     const { Attempt } = await loaded;
-    return new Attempt(graph, saver, run, [given.streamMode ?? []].flat()).advance({ ...given, context });
+    return new Attempt(graph, saver, run, [given.streamMode ?? []].flat(), given.steering ?? false).advance({
+      ...given,
+      context,
+    });
   };
+}
+
+function checkSteering(graph: Graph, steering: unknown = false): void {
+  if (typeof steering !== 'boolean' && steering !== 'decline')
+    throw new TypeError(`steering is ${JSON.stringify(steering)}; use true, false or 'decline'`);
+  // An agent of `createAgent` wraps its graph, and always has messages.
+  const { channels } = graph as { readonly channels?: object };
+  if (steering && channels && !('messages' in channels))
+    throw new TypeError(
+      'steering needs a graph whose state has the key "messages"; add it, or use run.receive',
+    );
 }

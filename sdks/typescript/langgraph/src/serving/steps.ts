@@ -14,10 +14,14 @@ export const TURN = 'agentstate_turn';
 export type Metadata = CheckpointMetadata<{
   agentstate_run?: string;
   agentstate_turn?: { readonly run: string; readonly first_step: number };
+  agentstate_steering?: {
+    readonly takers: Readonly<Record<string, string>>;
+    readonly added: readonly string[];
+  };
 }>;
 
 export class Steps {
-  readonly control: RunControl = new RunControl();
+  control: RunControl = new RunControl();
   /** The number of the root graph's current step. */
   number = -1;
   /** Whether a task has stored an interrupt in this attempt. */
@@ -25,6 +29,7 @@ export class Steps {
   /** Called when the root graph begins a step. */
   onStep: (() => void) | undefined;
   private isRunning = false;
+  private isPausing = false;
   private first: number | undefined;
   private exceededLimit: number | undefined;
 
@@ -42,6 +47,20 @@ export class Steps {
   /** Later checkpoints are no steps of the run. */
   end(): void {
     this.isRunning = false;
+  }
+
+  /** Stops the graph before its next step, without ending the attempt. */
+  pause(): void {
+    this.isPausing = true;
+    this.control.requestDrain();
+  }
+
+  /** Returns whether the graph has stopped only because of `pause`. It can then be called again. */
+  endPause(): boolean {
+    if (!this.isPausing || this.run.isEnding || this.exceededLimit !== undefined) return false;
+    this.isPausing = false;
+    this.control = new RunControl();
+    return true;
   }
 
   throwIfExhausted(): void {

@@ -5,7 +5,7 @@ With a ``Client``, its coroutines never suspend.
 
 import logging
 from collections.abc import Mapping, Set
-from typing import Any
+from typing import Any, Literal
 
 from agentstate import AsyncRunContext, RunContext, RunFailed, RunInterrupted
 from agentstate.adapters import Section, exempt_waiting_threads
@@ -23,6 +23,7 @@ from .closing import close_turn, messages_in
 from .early_questions import EarlyQuestions
 from .output import Output
 from .position import Position, is_edit, own_position, position_of
+from .steering import Steering
 from .steps import RUN, Steps
 from .tasks import STORED_GRAPHS, CallSections
 from .tenants import injected, separate_caches, tenant_config
@@ -35,7 +36,9 @@ _SAFE_PATTERN = "LangGraph applies the answer even then; compute the value in an
 
 
 class Attempt:
-    def __init__(self, graph: Any, run: RunContext | AsyncRunContext, modes: Set[str]) -> None:
+    def __init__(
+        self, graph: Any, run: RunContext | AsyncRunContext, modes: Set[str], steering: bool | Literal["decline"]
+    ) -> None:
         saver: AgentStateSaver = injected(graph.checkpointer, run)
         if (namespace := saver._connection.namespace.name) != run.namespace:
             problem = f"the checkpointer uses the namespace {namespace!r}"
@@ -54,6 +57,12 @@ class Attempt:
         saver._observer = self._steps
         self._graph = graph.copy({"checkpointer": saver, "store": store})
         self._thread = Thread(self._graph, run)
+        self._steering = None
+        if steering and run.can_receive:
+            self._steering = Steering(self._thread, self._steps, declines=steering == "decline")
+        # A message has the same effect whether it is taken or becomes a run.
+        is_text = steering and isinstance(run.input, str)
+        self._input = {"messages": [{"role": "user", "content": run.input}]} if is_text else run.input
 
     async def advance(self, config: Any, context: Any) -> Any:
         run = self._run
@@ -74,26 +83,42 @@ class Attempt:
                 raise
 
     async def _advance(self, config: Mapping[str, Any], context: Any) -> Any:
-        run, thread = self._run, self._thread
         position = await self._position()
         await self._output.begin(await position.unfinished() if position else set())
         if position and await position.is_at_breakpoint():
             return self._output_of(position.state.values)
+        if position and self._steering:
+            await self._steering.resume(position)
         # For LangGraph, `None` continues the previous run.
-        input = position.command() if position else {} if run.input is None else run.input
+        input = position.command() if position else {} if self._input is None else self._input
         self._steps.begin(position.first_step() if position else None)
         self._checkpoints.begin(is_resumed=bool(position), may_hold_input=_starts_with_fixed_nodes(self._graph))
-        commands, fork = [input], position.fork if position else {}
+        values = await self._turn(input, config, context, position.fork if position else {})
+        while self._steering and (input := await self._steering.next_turn()):
+            await self._output.begin(set())
+            self._steps.begin(None)
+            values = await self._turn(input, config, context, {})
+        return self._output_of(values)
+
+    async def _turn(self, input: Any, config: Mapping[str, Any], context: Any, fork: Mapping[str, Any]) -> Any:
+        """Calls the graph until it ends, or a message declines its interrupts. Returns its last values."""
+        commands = [input]
         while True:
-            interrupts, values = await self._stream(commands[-1], config, context, fork)
+            interrupts, values = await self._stream(input, config, context, fork)
             self._early_questions.take()
-            if not interrupts:
-                return self._output_of(values)
-            position = await position_of(thread, await thread.state())
-            command = await self._ask(interrupts, position)
-            if command in commands:
-                raise RunFailed("the graph repeats an answered interrupt; give the subgraph with it a checkpointer")
-            commands, fork = [*commands, command], {}
+            if interrupts == []:
+                return values
+            position = await position_of(self._thread, await self._thread.state())
+            if interrupts:
+                if (input := await self._ask(interrupts, position)) is None:
+                    return values
+                if input in commands:
+                    raise RunFailed("the graph repeats an answered interrupt; give the subgraph with it a checkpointer")
+                commands.append(input)
+            elif self._steering:
+                await self._steering.deliver(position)
+                input = None
+            fork = {}
             await self._output.begin(await position.unfinished())
 
     async def _position(self) -> Position | None:
@@ -103,20 +128,26 @@ class Attempt:
         try:
             state = await thread.state()
         except UnreadableState:
+            if self._steering:
+                await self._steering.recover(None)
             state = await thread.roll_back()
         else:
+            if self._steering:
+                await self._steering.recover(state)
             if position := await own_position(thread, state, has_begun):
                 position.check_nodes()
                 return position
             if has_begun and RUN not in (state.metadata or {}) and not is_edit(state.metadata):
                 raise RunFailed(_TAKEN_THREAD if state.metadata else _LOST_THREAD)
-        await close_turn(thread, state, next_input=run.input)
+        await close_turn(thread, state, next_input=self._input)
+        if self._steering:
+            await self._steering.catch_up()
         return None
 
     async def _stream(
         self, input: Any, given: Mapping[str, Any], context: Any, fork: Mapping[str, Any]
-    ) -> tuple[list[Interrupt], Any]:
-        """Runs the graph, and returns its interrupts and its output."""
+    ) -> tuple[list[Interrupt] | None, Any]:
+        """Runs the graph. Returns its interrupts, or ``None`` if it has paused for messages, and its output."""
         run, modes = self._run, self._modes
         config = {
             **given,
@@ -148,6 +179,8 @@ class Attempt:
                     interrupts.update({one.id: one for one in chunk.get("__interrupt__", ())})
         except GraphDrained:
             self._steps.raise_if_exhausted()
+            if self._steps.end_pause():
+                return None, values
             raise RunInterrupted(f"run {run.id!r} continues from its last step") from None
         except (GraphRecursionError, InvalidUpdateError, EmptyInputError) as error:
             raise RunFailed(f"{type(error).__name__}: {error}") from error
@@ -161,8 +194,11 @@ class Attempt:
         await self._checkpoints.store_input()
         return list(interrupts.values()), values
 
-    async def _ask(self, interrupts: list[Interrupt], position: Position) -> Command[Any]:
-        """Returns the command that resumes the graph. An interrupt without an answer suspends the attempt."""
+    async def _ask(self, interrupts: list[Interrupt], position: Position) -> Command[Any] | None:
+        """Returns the command that resumes the graph, or ``None`` if a message has declined the interrupts.
+
+        An interrupt without an answer suspends the attempt.
+        """
         run, ids = self._run, position.question_ids()
         unanswered = {}
         for one in interrupts:
@@ -175,7 +211,10 @@ class Attempt:
         for node in self._output.nodes_with_model_calls(position.interrupted_tasks()):
             problem = "calls a model before an interrupt, whose value can change when the node runs again"
             _LOG.warning("run %r in %r: node %r %s. %s", run.id, run.namespace, node, problem, _SAFE_PATTERN)
-        if unanswered:
+        if unanswered and self._steering and self._steering.declines:
+            if await self._steering.ask_or_decline(unanswered):
+                return None
+        elif unanswered:
             await result(run.ask_many(unanswered, suspend=True))
         return Command(resume={one.id: run.answers[ids[one.id]] for one in interrupts})
 

@@ -24,7 +24,7 @@ class Position:
         """``states`` are the edits of the thread, newest first, and then the state that the graph has left."""
         self.state = states[0]
         self.latest = latest
-        """The latest checkpoint of the root graph, and of each subgraph that its current step has started."""
+        """Newest first: the latest checkpoint of each subgraph that the current step has started, and of the root."""
         self.fork: Mapping[str, Any] = {}
         """Names the checkpoint of ``state``, if it is not the thread's latest."""
         self._thread = thread

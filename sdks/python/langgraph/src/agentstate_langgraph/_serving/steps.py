@@ -26,10 +26,23 @@ class Steps:
         self._run = run
         self._first: int | None = None
         self._exceeded_limit: int | None = None
+        self._is_pausing = False
 
     def begin(self, first_step: int | None) -> None:
         """LangGraph counts towards ``recursion_limit`` from each call. This class counts from ``first_step``."""
         self._first = first_step
+
+    def pause(self) -> None:
+        """Stops the graph before its next step, without ending the attempt."""
+        self._is_pausing = True
+        self.control.request_drain()
+
+    def end_pause(self) -> bool:
+        """Returns whether the graph has stopped only because of ``pause``. It can then be called again."""
+        if not self._is_pausing or self._run.is_ending:
+            return False
+        self._is_pausing, self.control = False, RunControl()
+        return True
 
     def raise_if_exhausted(self) -> None:
         if limit := self._exceeded_limit:

@@ -1,15 +1,15 @@
 """Reads the checkpoints of a run's thread, and finds out whose they are."""
 
-from collections.abc import Mapping
+from collections.abc import Coroutine, Mapping
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 from agentstate import AgentStateError, AsyncRunContext, NotFoundError, RunContext, RunFailed
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import CheckpointTuple
 from langgraph.types import StateSnapshot
 
-from .._connection import result
+from .._connection import T, result
 from .._ids import thread_prefix
 from ..saver import AgentStateSaver
 from .steps import RUN, TURN
@@ -17,6 +17,15 @@ from .steps import RUN, TURN
 
 class UnreadableState(RunFailed):
     """A reducer or a schema of the graph refuses the stored state."""
+
+
+def complete(work: Coroutine[Any, Any, T]) -> T:
+    """Runs a coroutine that calls only the synchronous client."""
+    try:
+        work.send(None)
+    except StopIteration as end:
+        return cast(T, end.value)
+    raise AssertionError("a call to the synchronous client was suspended")
 
 
 class Thread:
