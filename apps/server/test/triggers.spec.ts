@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { IMPORT_MEDIA_TYPE, LIMITS } from '#contracts';
 import { until } from '../../../tools/launcher/until';
 import { type Claimed, RunsApi } from './runs-api';
@@ -154,6 +155,18 @@ describe('a filter', () => {
     await api.report(first!, { end: { type: 'fail', error: 'no' } });
     await api.send('again', { retry_of: first!.run.id });
     expect(await api.claimWakes()).toMatchObject([{ run: { id: 'again', trigger: { object_id: 't-1' } } }]);
+  });
+
+  it('gives a run the agent and the keys of the last firing that has joined it', async () => {
+    await putTrigger({ ...TICKETS, agent: 'typo' });
+    await put('t-1');
+    await until('the firing', async () => (await firings()).length === 1);
+    await putTrigger({ ...TICKETS, agent: 'right' });
+    const seq = await put('t-1', { edit: 1 });
+    const [joined] = await api.claimWakes({ agent: 'right', wait_seconds: 20 });
+    const key = createHash('sha256').update(`key of firing\n${api.ns}\ntriage\n${seq} t-1`).digest('hex');
+    expect(joined).toMatchObject({ run: { trigger: { commit_seq: seq } }, once_key: key.slice(0, 32) });
+    expect(await firings()).toHaveLength(1);
   });
 
   it('waits above its rate, and loses no change', async () => {

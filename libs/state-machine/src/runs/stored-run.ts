@@ -131,6 +131,9 @@ export interface RunChanges {
   readonly taken_by?: string;
   readonly wakes?: true;
   readonly trigger?: StoredFiring;
+  /** These two change only while firings join a run. */
+  readonly agent?: string | undefined;
+  readonly once_key?: string;
   readonly start_at?: Time;
   readonly wake_at?: Time;
   readonly retry_at?: Time;
@@ -142,8 +145,7 @@ export interface RunChanges {
 type Time = string | null;
 type TimeField = keyof RunChanges & `${string}_at`;
 /** The fields that are set once, when a run is created. */
-type FixedField =
-  'agent' | 'parent_name' | 'round' | 'depth' | 'timeout_ms' | 'trace' | 'topic' | 'by' | 'firing';
+type FixedField = 'parent_name' | 'round' | 'depth' | 'timeout_ms' | 'trace' | 'topic' | 'by' | 'firing';
 
 export const timeText = (ms: number): string => new Date(Math.min(ms, LAST_MS)).toISOString();
 export const untilMs = ({ until }: Sleep): number => parseTime(until) ?? Infinity;

@@ -16,7 +16,7 @@ import { Marks } from '../batch/erasure-marks';
 import { ChangeRow } from '../rows/change-row';
 import { digestOf } from '../runs/results';
 import type { RunsCommit } from '../runs/runs-commit';
-import { type StoredFiring, StoredRun, timeText } from '../runs/stored-run';
+import { type RunChanges, type StoredFiring, StoredRun, timeText } from '../runs/stored-run';
 import { LAST_MS } from '../runs/stored-stay';
 import { isQueue, type Threads } from '../runs/threads';
 import { changeKey, prefixRange, tagKey } from '../store/keys';
@@ -25,7 +25,7 @@ import { NOT_THROTTLED, saveTrigger, type StoredTrigger, triggerIn } from './sto
 
 /** A trigger tries a full thread again after a quarter of the time for which it has waited, within these bounds. */
 const FULL_THREAD_MS = { shortest: 1_000, longest: 60_000 } as const;
-/** Changes of a trigger's thread or agent, merges and imports can leave several unstarted runs. */
+/** Changes of a trigger's thread, merges and imports can leave several unstarted runs. */
 const JOIN_CANDIDATES = 8;
 
 /** One reason for a run. */
@@ -76,12 +76,12 @@ class Sender {
   }
 
   fireSchedule({ dueMs, missed, nextMs = LAST_MS }: ScheduleFiring): void {
-    const { id, progress } = this.trigger;
+    const { id } = this.trigger;
     const firing = (joined?: StoredFiring): StoredFiring => {
       const earlier = joined ? (Number(joined.missed) || 0) + 1 : 0;
       return { id, due_at: timeText(dueMs), missed: Math.min(earlier + missed, LIMITS.triggerMissed) };
     };
-    if (this.send({ name: `${progress.due_ms}`, firing }))
+    if (this.send({ name: `${dueMs}`, firing }))
       this.trigger = this.trigger.with({ due_ms: nextMs, ...NOT_THROTTLED });
   }
 
@@ -130,21 +130,20 @@ class Sender {
     const { objectId } = cause;
     const subject = digestOf(commit, `trigger\n${trigger.id}\n${objectId ?? ''}`);
     const thread = trigger.thread ?? subject;
+    const name = `${commit.name}\n${trigger.id}\n${cause.name}`;
+    const key = digestOf(commit, `key of firing\n${name}`);
     const unstarted = this.unstartedRun(subject, thread);
     if (unstarted) {
-      const { inputJson, metadataJson = 'null' } = this.newRun;
-      const joined = unstarted.with({ trigger: cause.firing(unstarted.firing) });
-      threads.save(joined.withJson('input', inputJson).withJson('metadata', metadataJson));
+      this.join(unstarted, { trigger: cause.firing(unstarted.firing), once_key: key });
       return true;
     }
-    const name = `${commit.name}\n${trigger.id}\n${cause.name}`;
     const id = digestOf(commit, `firing\n${name}`);
     if (commit.has(RUN_IDS.run + id)) return true;
     if (!this.mayAddRun(thread)) return false;
     const delayMs = objectId === undefined ? 0 : spreadMs(commit, trigger, objectId);
     const fields = {
       thread,
-      key: digestOf(commit, `key of firing\n${name}`),
+      key,
       retention_seconds: trigger.definition.retention_seconds ?? LIMITS.runRetentionSecondsDefault,
       start_at: delayMs > 0 ? timeText(commit.tsMs + delayMs) : undefined,
       trigger: cause.firing(),
@@ -158,6 +157,17 @@ class Sender {
       trigger.runsPerHour === Infinity ? undefined : withRun(trigger.progress.recent ?? [], commit.tsMs);
     this.trigger = trigger.with({ last_run: id, recent });
     return true;
+  }
+
+  /**
+   * The run gets the idempotency keys of the latest firing, so that they don't depend on which firings have joined. It also gets
+   * the current definition: a run of a retired agent would block its thread.
+   */
+  private join(unstarted: StoredRun, changes: RunChanges): void {
+    const { inputJson, metadataJson = 'null', agent } = this.newRun;
+    const joined = unstarted.without('agent').with({ agent, ...changes });
+    this.threads.save(joined.withJson('input', inputJson).withJson('metadata', metadataJson));
+    this.threads.setQueue(unstarted.thread, {});
   }
 
   private get newRun(): NewRun {
@@ -178,10 +188,7 @@ class Sender {
             decodeUtf8(key, prefix.length),
           )
         : [sent];
-    const { agent } = this.trigger.definition;
-    return ids
-      .map((id) => this.threads.run(id))
-      .find((run) => run?.isUnstarted && run.thread === thread && run.name('agent') === agent);
+    return ids.map((id) => this.threads.run(id)).find((run) => run?.isUnstarted && run.thread === thread);
   }
 
   /** If not, it throttles the trigger. */
