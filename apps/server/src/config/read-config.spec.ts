@@ -324,7 +324,7 @@ describe('TEST_CLOCK', () => {
   it.each([
     [{ DEV_MODE: 'false', CAP_KEY_ACTIVE: Buffer.alloc(32, 1).toString('base64') }, 'only for tests'],
     [{ CLUSTER_JOIN: 'other:7400' }, 'lone node'],
-    [{ CLUSTER_NODES: 'node-1=one:7400,node-2=two:7400' }, 'lone node'],
+    [{ CLUSTER_NODES: 'node-1=one:7400@r,node-2=two:7400@r' }, 'lone node'],
     [{ SHARDS: '2', MEMORY_LIMIT_BYTES: '2GiB' }, 'one shard'],
   ])('is refused with %j', (variables, reason) => {
     expect(() => readConfig({ ...DEV, TEST_CLOCK: 'true', ...variables })).toThrow(reason);
