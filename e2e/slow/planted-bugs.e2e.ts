@@ -17,6 +17,8 @@ const FIRST_SEEDS: Partial<Record<SimulatedBug, number>> = {
   eraseWithoutRoom: 9,
   activeBeforeErased: 2,
   wakeBeyondLimit: 10,
+  passExpiredFence: 19,
+  passUnsentChange: 3,
 };
 
 /**
