@@ -63,7 +63,7 @@ export class Steering {
   }
 
   /** Adds the pending messages to the innermost running graph, if its step has not begun. */
-  async deliver(position: Position, { takes = false } = {}): Promise<void> {
+  async deliver(position: Position, { takes = false }: { readonly takes?: boolean } = {}): Promise<void> {
     const { thread } = this;
     const [newest] = position.latest;
     if (!newest || position.fork) return;
