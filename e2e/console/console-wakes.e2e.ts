@@ -53,7 +53,7 @@ function wakeTests(): void {
   });
   afterAll(() => Promise.all([browser.close(), scratch.clear()]));
 
-  it('shows a wait for a message, with its topic', async () => {
+  it('shows a wait for a message, and links the message and its taker', async () => {
     const handler: RunHandler = async ({ receive }) => (await receive('answer', { topic: 'reply' })).length;
     await whileServing(runs, handler, { suspendAfterSeconds: 0 }, async () => {
       await runs.send('mail', 'Ask Ada', { id: 'taker' });
@@ -61,7 +61,17 @@ function wakeTests(): void {
       await ui.shows(/Waiting for a messageWaits for a message \(answer/, row('mail'));
       await ui.click('link', 'mail');
       await ui.shows(/Waiting for a message.*Waits for a message with topic reply/, run('taker'));
+      await runs.send('mail', '<b>Yes</b>', { id: 'yes', ifBusy: 'join', topic: 'reply' });
+      await ui.shows(/Done.*Took<b>Yes<\/b>reply/, run('taker'));
     });
+    await ui.shows(/^TakenRun yes.*Topic replyTaken by run taker/, run('yes'));
+    await ui.expectAccessible();
+    await ui.click('link', '<b>Yes</b>');
+    await run('yes').and(ui.page.locator('[aria-current=true]')).waitFor();
+    await ui.click('link', 'Taken by run taker');
+    await run('taker').and(ui.page.locator('[aria-current=true]')).waitFor();
+    await ui.go(`runs?q=${ns}`);
+    await ui.shows(/TakenTaken by run taker/, row('Topic reply'));
   });
 
   it('lists triggers, and pauses, resumes and deletes one', async () => {
@@ -83,7 +93,7 @@ function wakeTests(): void {
     await ui.click('button', 'Delete the trigger');
     await ui.lists('sync');
 
-    const body = { format: 1, definition: { cron: {}, agent: {} }, progress: { last_run: {} } };
+    const body = { format: 1, definition: { cron: 'never' }, progress: { last_run: {} } };
     await client.put(ns, { id: 'runs/trigger/written', type: 'runs.trigger', body });
     await ui.click('link', 'written');
     await ui.shows(/Paused.*Resume.*cron/, ui.named('Details'));
