@@ -167,7 +167,7 @@ class AgentStateConversationStore(ScopedStore, ConversationStore):
     async def _delete_taken_messages(self, thread: str) -> None:
         """Steering would add them to the next conversation with this id. Protected runs need a whole thread."""
         async for _ in self._tenants.objects.scan(
-            {"type": "runs.run", "tags": {"thread": thread, "message": "taken"}}, 1
+            {"type": "runs.run", "tags": {"thread": thread, "runs.message": "taken"}}, 1
         ):
             return await self._tenants.objects.delete_matching({"prefix": "runs/", "tags": {"thread": thread}})
 
