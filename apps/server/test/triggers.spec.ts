@@ -148,6 +148,33 @@ describe('a filter', () => {
     expect(await settled()).toEqual(['runs/run/a']);
   });
 
+  it('matches no run that another filter on runs has sent', async () => {
+    for (const id of ['slack', 'ticket'])
+      await putTrigger({ changes: { type: 'runs.run', tags: { status: 'queued' } }, agent: id }, id);
+    await api.send('a');
+    await until('both hooks', async () => (await firings()).length >= 2);
+    await api.report((await api.claimWakes({ agent: 'slack' }))[0]!, {
+      starts: [{ type: 'child', name: 'post' }],
+    });
+    await api.send('b', { thread: 'other' });
+    await until(
+      'the last hooks',
+      async () => (await firedFor()).filter((id) => id === 'runs/run/b').length === 2,
+    );
+    expect(await firings()).toHaveLength(4);
+  });
+
+  it('keeps its rate through a pause', async () => {
+    const limited = { ...TICKETS, max_runs_per_hour: 1 };
+    await putTrigger(limited);
+    await settled();
+    await putTrigger({ ...limited, paused: true });
+    await putTrigger(limited);
+    await put('t-1');
+    await waitsFor('rate');
+    expect(await firedFor()).toEqual(['t-last']);
+  });
+
   it('gives its firing to a run that repeats one', async () => {
     await putTrigger(TICKETS);
     await put('t-1');

@@ -50,6 +50,8 @@ export const WAKE_TAGS = {
   firing: 'runs.firing',
   /** `true` if the change of an object has fired a run. */
   fromChange: 'runs.from_change',
+  /** `true` if the change of another run has fired a run, or the run at the top of its tree. */
+  hook: 'runs.hook',
   /** Of a trigger: its kind, `active` or `paused`, and the reason why it waits. */
   kind: 'runs.kind',
   state: 'runs.state',
@@ -218,8 +220,9 @@ export interface Take {
   readonly topic?: string | undefined;
 }
 
-export function receivesMessages({ take, starts = [] }: RunReport): boolean {
-  return take !== undefined || starts.some((start) => start.type === 'sleep' && start.receives);
+export function receivesMessages({ take, starts = [], end }: RunReport): boolean {
+  const hasUnread = end?.type === 'done' && end.unread !== undefined;
+  return take !== undefined || hasUnread || starts.some((start) => start.type === 'sleep' && start.receives);
 }
 
 /** Whether a report has a field that needs a claim with a listener. */
@@ -288,7 +291,8 @@ export interface WaitEnd extends WaitPoint {
 }
 
 export type AttemptEnd =
-  | { readonly type: 'done'; readonly outputJson: string }
+  /** `unread` names the takes whose messages have not reached the handler. Those are queued again. */
+  | { readonly type: 'done'; readonly outputJson: string; readonly unread?: readonly string[] | undefined }
   | WaitEnd
   /** `retry` fails the run only if it has no attempt left. */
   | { readonly type: 'retry' | 'fail'; readonly error: string; readonly delayMs?: number | undefined }

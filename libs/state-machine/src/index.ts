@@ -140,13 +140,14 @@ export { epochAt } from './streams/epochs';
 export { JsonPaths } from './json/json-paths';
 export { findValue } from './json/json-spans';
 export { intervalMs, missingTrigger } from './triggers/apply-triggers';
-export { ChangeMatcher, matchingChanges } from './triggers/matching-changes';
+export { ChangeMatcher, cursorBehind, matchingChanges } from './triggers/matching-changes';
 export {
   activeTriggers,
   countThrottled,
   type IndexedTrigger,
   nextWithTriggers,
   readTrigger,
+  type StoredRow,
   signalTriggers,
   type TriggerSignals,
 } from './triggers/read-triggers';

@@ -108,6 +108,7 @@ export function startChild(threads: Threads, run: StoredRun, start: WaitStart & 
     retention_seconds: parent.retentionSeconds,
     trace: parent.name('trace'),
     root_trigger: parent.triggerId,
+    in_hook: parent.isOfHook || undefined,
   };
   threads.create(StoredRun.create(id, fields, start));
 }

@@ -441,6 +441,13 @@ export class StoredRun {
     return this.hasErrorRules && isRunName(id) ? id : undefined;
   }
 
+  /** The change of another run has fired it, or the run at the top of its tree. */
+  get isOfHook(): boolean {
+    const { object_id: objectId } = this.firing;
+    const isHook = typeof objectId === 'string' && objectId.startsWith(RUN_IDS.all);
+    return this.hasErrorRules && (isHook || this.value('in_hook') === true);
+  }
+
   /** The tag `agent` of its queue, while it is the next run of that. */
   get queueAgent(): string | undefined {
     const agent = this.name('agent');
@@ -542,6 +549,7 @@ export class StoredRun {
       ...(takenBy !== undefined && { [WAKE_TAGS.message]: 'taken', [WAKE_TAGS.takenBy]: takenBy }),
       ...(topic !== undefined && { [WAKE_TAGS.topic]: topic }),
       ...(triggerId !== undefined && { [WAKE_TAGS.trigger]: triggerId }),
+      ...(this.isOfHook && { [WAKE_TAGS.hook]: 'true' }),
       ...(firing !== undefined && this.isUnstarted && { [WAKE_TAGS.firing]: firing }),
       ...(triggerId !== undefined && 'object_id' in this.firing && { [WAKE_TAGS.fromChange]: 'true' }),
     };

@@ -15,6 +15,7 @@ import { type CommitContext, RunsCommit } from '../runs/runs-commit';
 import { Threads } from '../runs/threads';
 import type { Steps } from '../store/steps';
 import { fire, spreadMs } from './firings';
+import { isRecentRuns } from './rate';
 import { countTriggers } from './read-triggers';
 import { NOT_THROTTLED, type Progress, saveTrigger, StoredTrigger, triggerIn } from './stored-trigger';
 
@@ -61,7 +62,6 @@ function put(commit: RunsCommit, action: PutTrigger): Applied | undefined {
   const progress = {
     ...(keepsCursor ? active.progress : firstCursor(commit, trigger, action)),
     ...NOT_THROTTLED,
-    recent: active?.progress.recent,
     offset_ms: (trigger.kind === 'schedule' && spreadMs(commit, trigger)) || undefined,
   };
   saveTrigger(commit, isPaused ? trigger : trigger.with(progress));
@@ -70,10 +70,11 @@ function put(commit: RunsCommit, action: PutTrigger): Applied | undefined {
 
 /** Returns the fields that outlast a pause. */
 function historyOf(trigger: StoredTrigger | undefined): Progress {
-  const { last_run: lastRun, gap_ms: gapMs } = trigger?.progress ?? {};
+  const { last_run: lastRun, gap_ms: gapMs, recent } = trigger?.progress ?? {};
   return {
     last_run: typeof lastRun === 'string' ? lastRun : undefined,
     gap_ms: Number.isSafeInteger(gapMs) ? gapMs : undefined,
+    recent: isRecentRuns(recent) ? recent : undefined,
   };
 }
 

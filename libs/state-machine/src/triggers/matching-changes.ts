@@ -12,12 +12,15 @@ import { hasPrefix } from '../store/key-map';
 import { changeKey, namespacePrefix, prefixRange, readPosition } from '../store/keys';
 import type { StateReader } from '../store/state-reader';
 import { costOf, meets, parseWhere } from '../where/where';
+import type { StoredRow } from './read-triggers';
 import type { StoredTrigger } from './stored-trigger';
 
 const RUN_PREFIX = encodeUtf8(RUN_IDS.run);
 /** One page reads this many changes, or does this much work in bytes. */
 const PAGE_CHANGES = 512;
 const PAGE_BYTES = 2_097_152;
+/** The work for which the writers of one batch wait. */
+const WRITER_BYTES = 262_144;
 
 /** The filter of one version of a trigger, prepared for comparisons with rows. */
 export class ChangeMatcher {
@@ -38,7 +41,7 @@ export class ChangeMatcher {
   }
 
   /** Whether the id, the type and the tags of a put match. */
-  mayMatch({ id, labels }: ChangeRow): boolean {
+  mayMatch({ id, labels }: Pick<ChangeRow, 'id' | 'labels'>): boolean {
     if (!this.objects.matchesId(id) || !this.objects.matchesLabels(labels)) return false;
     return !isIdOfRuns(id) || (this.asksForRuns && hasPrefix(id, 0, RUN_PREFIX));
   }
@@ -54,12 +57,14 @@ export class ChangeMatcher {
       // The server writes a run several times in one state.
       const before = ended();
       const hasMatched = before !== undefined && this.mayMatch(before) && this.matchesBody(before);
-      return !hasMatched && readLabels(change.labels).tags[WAKE_TAGS.trigger] !== id;
+      const { tags } = readLabels(change.labels);
+      // Two triggers on failures would fire each other during an outage.
+      return !hasMatched && tags[WAKE_TAGS.trigger] !== id && !Object.hasOwn(tags, WAKE_TAGS.hook);
     }
     return attempts === 0 || !isClaim(change, attempts, ended());
   }
 
-  private matchesBody({ json, body }: ChangeRow): boolean {
+  matchesBody({ json, body }: ChangeRow): boolean {
     return meets(json, body.start, this.where);
   }
 }
@@ -69,6 +74,30 @@ function isClaim(change: ChangeRow, attempts: number, before: ChangeRow | undefi
   if (!before) return false;
   const { commit, attempts: earlier = 0 } = trailingFields(before);
   return earlier + 1 === attempts && commit === trailingFields(change).commit;
+}
+
+/**
+ * Returns the cursor behind the rows of new changes if no filter can match any of them; otherwise `undefined`. It also does
+ * so if the comparison would delay their writer.
+ */
+export function cursorBehind(
+  rows: readonly StoredRow[],
+  matchers: readonly ChangeMatcher[],
+): ChangeCursor | undefined {
+  let lastSeq = 0;
+  let bytes = 0;
+  for (const [key, row] of rows) {
+    lastSeq = Math.max(lastSeq, readPosition(key).seq);
+    const change = new ChangeRow(row);
+    if (!change.isPut) continue;
+    const labelled = { id: change.id, labels: change.labels };
+    for (const matcher of matchers) {
+      if (!matcher.mayMatch(labelled)) continue;
+      bytes += matcher.cost * change.jsonBytes;
+      if (bytes > WRITER_BYTES || matcher.matchesBody(change)) return undefined;
+    }
+  }
+  return [lastSeq + 1, 0];
 }
 
 export interface MatchingChanges {

@@ -1,10 +1,20 @@
 // Counts the runs of a trigger for `max_runs_per_hour`. The runs of one minute count until an hour after the last of them.
 // So the limit holds within any hour, and a trigger stores at most 61 counts.
+import { LAST_MS } from '../runs/stored-stay';
+
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 
 /** Oldest first. */
 export type RecentRuns = readonly (readonly [lastMs: number, count: number])[];
+
+export function isRecentRuns(value: unknown): value is RecentRuns {
+  const isCount = (item: unknown): boolean =>
+    Array.isArray(item) &&
+    item.length === 2 &&
+    item.every((part) => Number.isInteger(part) && part > 0 && part < LAST_MS);
+  return Array.isArray(value) && value.length <= HOUR_MS / MINUTE_MS + 1 && value.every(isCount);
+}
 
 const withinHour = (recent: RecentRuns, nowMs: number): RecentRuns =>
   recent.filter(([lastMs]) => lastMs + HOUR_MS > nowMs);

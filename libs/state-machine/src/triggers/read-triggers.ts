@@ -20,6 +20,8 @@ import { StoredTrigger } from './stored-trigger';
 
 const ID_START = 5;
 
+export type StoredRow = readonly [key: Uint8Array, value: Uint8Array];
+
 export interface IndexedTrigger extends TriggerKey {
   /** Its place in the index. */
   readonly key: Uint8Array;
@@ -79,16 +81,17 @@ export interface TriggerSignals {
   indexed(trigger: IndexedTrigger): void;
   /** A trigger was stored or deleted. */
   rewritten(ns: number): void;
-  /** The history has a new change. */
-  changed(ns: number): void;
+  /** The history has a new change, with this row. */
+  changed(ns: number, row: StoredRow): void;
 }
 
 export function signalTriggers({ puts, deletes }: WriteSet, signals: TriggerSignals): void {
   const namespaceOf = (key: Uint8Array): number => new ByteReader(key, 1).u32();
   const isTrigger = (key: Uint8Array): boolean =>
     key[0] === Table.heads && hasPrefix(key, ID_START, TRIGGER_PREFIX);
-  for (const [key] of puts) {
-    if (key[0] === Table.changes) signals.changed(namespaceOf(key));
+  for (const row of puts) {
+    const [key] = row;
+    if (key[0] === Table.changes) signals.changed(namespaceOf(key), row);
     else if (key[0] === Table.triggers) signals.indexed({ key, ...readTriggerKey(key) });
     else if (isTrigger(key)) signals.rewritten(namespaceOf(key));
   }

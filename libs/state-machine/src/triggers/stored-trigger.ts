@@ -139,7 +139,8 @@ export class StoredTrigger {
   get nextMs(): number | undefined {
     const { due_ms: dueMs, offset_ms: offsetMs = 0, retry_ms: retryMs } = this.progress;
     if (this.isPaused) return undefined;
-    return retryMs ?? (dueMs === undefined ? undefined : Math.min(dueMs + offsetMs, LAST_MS));
+    const nextMs = retryMs ?? (dueMs === undefined ? undefined : dueMs + offsetMs);
+    return nextMs === undefined ? undefined : Math.min(nextMs, LAST_MS);
   }
 
   with(changes: Progress): StoredTrigger {

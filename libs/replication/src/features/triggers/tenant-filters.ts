@@ -2,10 +2,12 @@ import { type ChangeCursor, type FilterFiring, LIMITS } from '#contracts';
 import {
   activeTriggers,
   ChangeMatcher,
+  cursorBehind,
   matchingChanges,
   type NamespaceRow,
   readTrigger,
   type StateReader,
+  type StoredRow,
 } from '#state-machine';
 
 /** Cursors that have only moved in memory are stored after this time, or after this many changes. */
@@ -44,8 +46,21 @@ export class TenantFilters {
     return !this.isStale && this.watchers.size === 0;
   }
 
-  noteChange(): void {
-    if (this.watchers.size > 0) this.hasChanges = true;
+  /**
+   * Receives the changes of one batch. If the filters have seen all earlier ones and none can match, their cursors move at
+   * once. A scan after each batch would cost the leader a third more CPU time for a put.
+   */
+  noteChanges(rows: readonly StoredRow[]): void {
+    if (this.isStale || this.hasChanges) return;
+    const current = [...this.watchers.values()].filter(({ matcher }) => !matcher.trigger.progress.reason);
+    const next = cursorBehind(
+      rows,
+      current.map(({ matcher }) => matcher),
+    );
+    for (const watcher of current) if (next && next[0] > watcher.cursor[0]) watcher.cursor = next;
+    if (next) this.unstoredChanges += rows.length;
+    const needsCheckpoint = this.checkpointMs === Infinity || this.unstoredChanges >= CHECKPOINT_CHANGES;
+    this.hasChanges = !next || needsCheckpoint;
   }
 
   noteRewrite(): void {

@@ -1,4 +1,10 @@
-import { nextWithTriggers, signalTriggers, type TriggerSignals, type WriteSet } from '#state-machine';
+import {
+  nextWithTriggers,
+  signalTriggers,
+  type StoredRow,
+  type TriggerSignals,
+  type WriteSet,
+} from '#state-machine';
 import type { StateFollower } from '../../group/applied-state';
 import type { Replica } from '../../group/replica';
 import type { Pass } from '../../jobs/pass';
@@ -21,6 +27,8 @@ export class TriggerDesk implements StateFollower {
   private nextMs = Infinity;
   /** The last namespace that was found in the index; `undefined` once all are. */
   private foundThrough: number | undefined = 0;
+  /** The changes of the current batch, in the namespaces that have a filter. */
+  private readonly newChanges = new Map<TenantTriggers, StoredRow[]>();
   private isLost = false;
   private readonly term: number;
   readonly close: () => void;
@@ -33,8 +41,12 @@ export class TriggerDesk implements StateFollower {
       this.due.add(tenant);
     },
     rewritten: (ns) => this.touch(ns)?.filters.noteRewrite(),
-    changed: (ns) => {
-      if (this.tenants.get(ns)?.filters.isEmpty === false) this.touch(ns)?.filters.noteChange();
+    changed: (ns, row) => {
+      const tenant = this.tenants.get(ns);
+      if (!tenant || tenant.filters.isEmpty) return;
+      const rows = this.newChanges.get(tenant) ?? [];
+      rows.push(row);
+      this.newChanges.set(tenant, rows);
     },
   };
 
@@ -68,6 +80,11 @@ export class TriggerDesk implements StateFollower {
 
   wrote(writes: WriteSet): void {
     signalTriggers(writes, this.signals);
+    for (const [tenant, rows] of this.newChanges) {
+      tenant.filters.noteChanges(rows);
+      if (tenant.filters.dueMs === 0) this.due.add(tenant);
+    }
+    this.newChanges.clear();
     if (this.due.size > 0) this.onDue();
   }
 
