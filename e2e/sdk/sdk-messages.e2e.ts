@@ -425,3 +425,30 @@ it('takes each message once, or leaves it as a run, while its workers are killed
     worker.process.kill('SIGKILL');
   }
 });
+
+it('queues the messages again if the handler has made further calls during their take', async () => {
+  let overtake: (() => void) | undefined;
+  const fetch = aroundFirstTake((send) => (overtake?.(), send()));
+  const handler: Handler = async ({ receive, sleep }) => {
+    await Promise.race([receive('news'), new Promise<void>((resolve) => (overtake = resolve))]);
+    sleep('forgotten', DAY).catch(() => undefined);
+    return 'too late';
+  };
+  expect(await served(handler, { early: [['a']], fetch })).toMatchObject({ output: 'too late', left: ['a'] });
+});
+
+it.each([600, 0])(
+  'gives a call with another timeout a deadline of its own (suspension after %d s)',
+  async (seconds) => {
+    const handler: Handler = async ({ receive, sleep, race, ask }) => {
+      await race([receive('news'), sleep('nap', 0.05)]);
+      const first = await receive('news', { timeoutSeconds: 0.05 });
+      await ask('ok');
+      return inputsOf(first);
+    };
+    expect(await served(handler, { suspendAfterSeconds: seconds })).toMatchObject({
+      status: 'done',
+      output: [],
+    });
+  },
+);

@@ -72,6 +72,21 @@ describe('a take', () => {
     expect([await take(taker, '1'), await take(taker, '2')]).toEqual([['a', 'b'], ['c']]);
   });
 
+  it('gives its messages back if the handler has not read them', async () => {
+    const taker = await startTaker();
+    await join('read');
+    await take(taker, 'first');
+    await api.send('plain');
+    await join('unread');
+    await take(taker, 'second');
+    await api.report(taker, { end: { type: 'done', unread: ['second'] } });
+    const [next] = await api.claim();
+    expect(next).toMatchObject({ run: { id: 'unread', taken_by: null } });
+    await api.report(next!, { events: [{ type: 'output', data: 1 }], end: { type: 'done' } });
+    expect((await api.events('unread')).shown).toEqual([1, 'end']);
+    expect(await api.run('read')).toMatchObject({ taken_by: 'taker' });
+  });
+
   it('is kept by a retry from an earlier step', async () => {
     const taker = await startTaker();
     await join('a');

@@ -125,6 +125,8 @@ export const LIMITS = {
   runSleeps: 1_000,
   /** Messages that one `receive` takes. */
   takenMessages: 256,
+  /** Takes that one end of a run gives back. */
+  unreadTakes: 8,
   /** Sends in one batch, and the runs that they may interrupt. */
   batchSends: 64,
   batchInterruptedRuns: 128,

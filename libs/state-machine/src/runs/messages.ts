@@ -3,10 +3,10 @@
 import { utf8Length } from '#codec';
 import { LIMITS, type Tags, type Take, WAKE_TAGS } from '#contracts';
 import { jsonOfFields } from '../json/json-members';
-import { closeEvents } from './events';
+import { closeEvents, reopenEvents } from './events';
 import { storedTake, storeOutcome, storeTake } from './results';
 import { withOutcome } from './stays';
-import { type StoredRun, untilMs } from './stored-run';
+import { isEntry, type StoredRun, untilMs } from './stored-run';
 import type { ThreadQueues } from './successors';
 import { after } from './transitions';
 import { woken } from './waits';
@@ -82,6 +82,24 @@ export function takeMessages(
   if (isFirstUse) threads.save(run.with({ wakes: true, later_worker: true }));
   if (isFirstUse || taken.size > 0) threads.setQueue(run.thread, { ids: ids.filter((id) => !taken.has(id)) });
   return messagesJson;
+}
+
+/** Queues the messages of these takes again, directly behind their taker. A deleted or erased message stays away. */
+export function giveBack(threads: Threads, taker: StoredRun, takes: readonly string[]): void {
+  const { commit } = threads;
+  const ids: string[] = [];
+  for (const name of takes) {
+    const taken: unknown = JSON.parse(storedTake(commit, taker.key, name) ?? '[]');
+    for (const { id } of Array.isArray(taken) ? taken.filter(isEntry).slice(0, LIMITS.takenMessages) : []) {
+      const message = threads.run(id);
+      if (message?.status !== 'done' || message.thread !== taker.thread || !message.name('taken_by'))
+        continue;
+      reopenEvents(commit, threads.save(after(message.without('taken_by'), 'give_back')).events);
+      ids.push(id);
+    }
+  }
+  const others = threads.queue(taker.thread).ids;
+  threads.setQueue(taker.thread, { ids: [...new Set([taker.id, ...ids, ...others])] });
 }
 
 function messageJson(message: StoredRun): string {

@@ -19,7 +19,7 @@ import { missingRun, refuseTooLarge } from './callers';
 import { startChild } from './children';
 import { noteMarks } from './discards';
 import { announce, appendEvents } from './events';
-import { announceMessages, takeMessages } from './messages';
+import { announceMessages, giveBack, takeMessages } from './messages';
 import { isPermitted } from './permits';
 import { closedSleepMs, hasOutcome, storeClosedSleep, storedTake, storeOnce } from './results';
 import { RunningLimit } from './running-limit';
@@ -165,6 +165,7 @@ function changeRun(threads: Threads, before: StoredRun, given: RunReport): void 
     announceMessages(threads, latest(), threads.queue(before.thread).ids);
   if (starts.length > 0) threads.setQueue(before.thread, {});
   if (stay && !before.isStopping) storeStay(threads, latest(), stay);
+  if (end?.type === 'done' && end.unread) giveBack(threads, latest(), end.unread);
   if (end) endAttempt(threads, latest(), end);
 }
 

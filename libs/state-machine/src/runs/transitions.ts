@@ -2,7 +2,16 @@ import type { AttemptEnd, RunStatus } from '#contracts';
 import type { RunChanges, StoredRun } from './stored-run';
 
 type Transition =
-  'start' | 'resume' | 'wake' | 'pause' | 'request_stop' | 'stop' | 'give_up' | 'take' | AttemptEnd['type'];
+  | 'start'
+  | 'resume'
+  | 'wake'
+  | 'pause'
+  | 'request_stop'
+  | 'stop'
+  | 'give_up'
+  | 'take'
+  | 'give_back'
+  | AttemptEnd['type'];
 
 /**
  * The transitions of a run after `send`, which creates it as `queued`. docs/reference/runs.md draws this table. A run that is
@@ -20,6 +29,7 @@ export const TRANSITIONS = {
   request_stop: { from: ['running'], to: 'running' },
   done: { from: ['running'], to: 'done' },
   take: { from: ['queued'], to: 'done' },
+  give_back: { from: ['done'], to: 'queued' },
   fail: { from: ['running'], to: 'failed' },
   stop: { from: ['queued', 'running', 'waiting'], to: 'stopped' },
   give_up: { from: ['queued', 'running', 'waiting'], to: 'failed' },

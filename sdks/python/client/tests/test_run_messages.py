@@ -310,7 +310,7 @@ def test_a_handler_that_returns_after_a_cancelled_take_is_replayed(chat, slow_ta
     assert (chat.runs.get(chat.run.id).attempts, chat.errors) == (1, [])
 
 
-def test_messages_that_no_call_inherits_cause_a_warning(chat, slow_take, caplog):
+def test_messages_that_no_call_inherits_become_runs(chat, slow_take):
     message = chat.say("mine")
 
     async def handle(run):
@@ -319,7 +319,21 @@ def test_messages_that_no_call_inherits_cause_a_warning(chat, slow_take, caplog)
 
     with chat.served(handle):
         assert chat.output() == "reminded"
-    assert [message.id in record.getMessage() for record in caplog.records] == [True]
+        assert chat.output(message) == "own run"
+
+
+@staying_or_replayed
+def test_a_call_with_another_timeout_does_not_keep_the_deadline_of_a_loser(chat, stay):
+    async def handle(run):
+        await run.race(run.receive("next"), run.sleep("nap", 0.05))
+        first = await inputs(run, "next", timeout_seconds=0.05)
+        await run.ask("ok")
+        return [first, await inputs(run, "next")]
+
+    with chat.served(handle, stay=stay):
+        chat.approve()
+        chat.say("late")
+        assert chat.output() == [[], ["late"]]
 
 
 def test_random_timeouts_lose_no_message(chat):

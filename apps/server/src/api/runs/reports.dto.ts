@@ -140,6 +140,9 @@ class EndDto {
   @OptionalField(ANY_VALUE, { ...JSON_VALUE, description: 'With done' })
   output?: unknown;
 
+  @OptionalField(NAMES, { description: 'With done: the takes whose messages have not reached the handler' })
+  unread?: readonly string[] | null;
+
   @OptionalField(itemsOf(QuestionDto), { description: 'With wait' })
   questions?: readonly QuestionDto[] | null;
 
@@ -303,10 +306,12 @@ function waitOf(end: EndDto, field: string): WaitEnd {
 }
 
 function endOf(end: EndDto, field: string): AttemptEnd {
-  const { type, output = null, error } = end;
+  const { type, output = null, unread, error } = end;
   switch (type) {
     case 'done':
-      return { type, outputJson: stringifyExactJson(output) };
+      if (unread && unread.length > LIMITS.unreadTakes)
+        throw invalidField(`${field}.unread`, `must have at most ${LIMITS.unreadTakes} names`);
+      return { type, outputJson: stringifyExactJson(output), unread: unread?.length ? unread : undefined };
     case 'wait':
       return waitOf(end, field);
     case 'retry':

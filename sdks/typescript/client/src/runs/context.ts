@@ -209,7 +209,7 @@ export interface WorkerRunContext<Input = unknown> extends RunContext<Input> {
    * first. It waits like `ask` until there is one. A loop may repeat the name, and a replay gets the same messages. So does
    * another try of a `once` around it.
    *
-   * A call that loses a `race` takes nothing, and the next call with its name and topic keeps its deadline. `Promise.race`
+   * A call that loses a `race` takes nothing, and the next call with its name, topic and timeout keeps its deadline. `Promise.race`
    * leaves its losers open, so they take messages that the handler never reads. So does a `once` that competes directly,
    * because its function runs on; pass `() => run.once(…)` instead.
    *

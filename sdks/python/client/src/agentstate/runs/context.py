@@ -362,10 +362,9 @@ class AsyncRunContext(_Context):
         like ``ask`` until there is one. After ``timeout_seconds`` it returns ``[]``, and with 0 it doesn't wait. A loop
         may repeat the name, and a replay gets the same messages. So does another try of a ``once`` around it.
 
-        A call that loses a ``race`` or is cancelled while it waits takes nothing, and the next call with its name and
-        topic keeps its deadline. If it is cancelled during the request that takes the messages, the next call with its
-        topic returns them. If the handler returns instead, without another call, it is replayed to get them. So end
-        the wait with ``timeout_seconds`` or ``race`` if other steps follow, and not with ``asyncio.wait_for``.
+        A call that loses a ``race`` or is cancelled while it waits takes nothing, and the next call with its name,
+        topic and timeout keeps its deadline. If it is cancelled during the request that takes the messages, the next
+        call with its topic returns them. If the handler returns without getting them, they are queued again.
 
         Raises ``UnavailableError`` unless ``can_receive`` is true.
         """

@@ -280,7 +280,7 @@ export class Attempt {
         this.warnOfUnreachedEffects();
         output.restart();
         output.stopHolding();
-        return { type: 'done', ...outcome };
+        return { type: 'done', ...outcome, ...this.inbox.unread };
     }
   }
 

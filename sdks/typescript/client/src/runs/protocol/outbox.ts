@@ -9,7 +9,7 @@ import type { OutputEvent, RunEvent, RunMessage } from '../run.js';
 export type Message = Pick<OutputEvent, 'data' | 'step'> & { readonly type: RunEvent['type'] };
 
 export type AttemptEnd =
-  | { readonly type: 'done'; readonly output: unknown }
+  | { readonly type: 'done'; readonly output: unknown; readonly unread?: readonly string[] }
   | {
       readonly type: 'wait';
       readonly questions: readonly Partial<StoredQuestion>[];

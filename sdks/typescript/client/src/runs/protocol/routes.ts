@@ -156,6 +156,8 @@ export type StoredNote =
     }
   /** The take of this round was empty, and its call has continued with another round. */
   | { readonly type: 'empty'; readonly name: string }
+  /** This round has lost a race, and the next call had another timeout. */
+  | { readonly type: 'outdated'; readonly name: string }
   /** The output after this offset may come from parallel branches. */
   | { readonly type: 'output'; readonly offset: number }
   /** The function that has stored the error at this place was called again, which has voided this output. */

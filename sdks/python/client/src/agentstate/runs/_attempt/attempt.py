@@ -335,10 +335,10 @@ class Attempt:
             call = next(iter(self.unawaited.values()))
             return RunFailed(f"{call} was never awaited, so it had no effect; await it, or call it from a thread")
         self._warn_of_unreached_effects()
-        self.inbox.warn_of_unreturned()
+        unread = self.inbox.unread_takes()
         self.output.restart()
         self.output.stop_holding()
-        return {"type": "done", "output": self._result}
+        return {"type": "done", "output": self._result, **({"unread": unread} if unread else {})}
 
     def _warn_of_unreached_effects(self) -> None:
         """The steps behind a framework's checkpoint count as reached."""

@@ -22,6 +22,8 @@ export const isImmediate = (timeoutSeconds: number | undefined): boolean =>
   typeof timeoutSeconds === 'number' && timeoutSeconds <= 0;
 
 export class Inbox {
+  /** The takes whose messages have arrived after the handler has returned. */
+  private readonly unreadTakes: string[] = [];
   private rounds: ReceiveRounds | undefined;
 
   constructor(
@@ -29,6 +31,11 @@ export class Inbox {
     private readonly waits: Waits,
     private readonly hasReturned: () => boolean,
   ) {}
+
+  /** The field of the run's end with which the server queues those messages again. Older servers refuse it. */
+  get unread(): { readonly unread?: readonly string[] } {
+    return this.unreadTakes.length > 0 ? { unread: this.unreadTakes } : {};
+  }
 
   /** The rounds of a call share its number, by which a race closes the current one. */
   async receive(id: number, name: string, options: ReceiveOptions = {}): Promise<RunMessage[]> {
@@ -44,7 +51,7 @@ export class Inbox {
     const scope = `${driver.scopes.effects.at(-1)?.name ?? ''}${task === undefined ? '' : `\n${task}`}`;
     this.rounds ??= new ReceiveRounds(journal, this.waits.rounds);
     for (;;) {
-      const round = this.rounds.begin(lane, { scope, name, topic });
+      const round = this.rounds.begin(lane, { scope, name, topic }, seconds);
       const take = { name: round.name, topic };
       try {
         const announcement = await this.waitFor(id, name, take, seconds);
@@ -116,10 +123,7 @@ export class Inbox {
 
   /** The handler has returned during a take. A replay gets the messages at once, but that could change its later calls. */
   private onOvertaken(id: number, { name }: Take, hasCalledSince: boolean): void {
-    const { driver, warn } = this.parts;
-    if (!hasCalledSince) return driver.send({ type: 'repeat', id });
-    warn(
-      `the handler has returned without the messages that receive(${JSON.stringify(name)}) has taken; await that call, or close it with race`,
-    );
+    if (hasCalledSince) this.unreadTakes.push(name);
+    else this.parts.driver.send({ type: 'repeat', id });
   }
 }

@@ -32,6 +32,9 @@ export class ReceiveRounds {
   private readonly cursors = new Map<string, Cursor>();
   /** The rounds after whose empty take a call has waited again. */
   private readonly continued: Set<string>;
+  private readonly outdated: Set<string>;
+  /** The timeout with which each round has begun to wait in this attempt. */
+  private readonly timeouts = new Map<string, number>();
   private readonly highestRounds = new Map<string, number>();
 
   constructor(
@@ -40,13 +43,17 @@ export class ReceiveRounds {
   ) {
     for (const note of journal.notesOf('receive')) this.add(note, note.round);
     this.continued = new Set(journal.notesOf('empty').map(({ name }) => name));
+    this.outdated = new Set(journal.notesOf('outdated').map(({ name }) => name));
   }
 
-  begin(lane: string, series: Series): Round {
+  begin(lane: string, series: Series, seconds = Infinity): Round {
     const key = keyOf(series);
     const cursor = this.cursors.get(`${lane}\n${key}`) ?? { count: 0, closed: [] };
     this.cursors.set(`${lane}\n${key}`, cursor);
+    while (cursor.closed[0] !== undefined && this.isOutdated(cursor.closed[0], seconds))
+      cursor.closed.shift();
     const name = cursor.closed.shift() ?? this.roundAt(series, cursor.count++);
+    if (seconds > 0 && !this.timeouts.has(name)) this.timeouts.set(name, seconds);
     return { name, close: () => void cursor.closed.push(name) };
   }
 
@@ -57,6 +64,18 @@ export class ReceiveRounds {
       this.journal.addNote({ type: 'empty', name });
     }
     return this.continued.has(name);
+  }
+
+  /** A closed round keeps its deadline, so a call with another timeout leaves it. A replay repeats that choice. */
+  private isOutdated(name: string, seconds: number): boolean {
+    const { results } = this.journal;
+    const hasOutcome = results.has(placeOf('sleep', name)) || results.has(placeOf('messages', name));
+    const hasOtherTimeout = seconds > 0 && (this.timeouts.get(name) ?? seconds) !== seconds;
+    if (hasOtherTimeout && !hasOutcome && !this.outdated.has(name)) {
+      this.outdated.add(name);
+      this.journal.addNote({ type: 'outdated', name });
+    }
+    return this.outdated.has(name);
   }
 
   private roundAt(series: Series, index: number): string {

@@ -24,6 +24,7 @@ from .left_takes import LeftTakes, Visit
 from .receive_rounds import ReceiveRounds, Series
 from .waits import Waits
 
+_MAX_UNREAD_TAKES = 8
 _NOT_READY = "this cluster has no messages; upgrade all its nodes, or check run.can_receive first"
 
 
@@ -89,7 +90,7 @@ class Inbox:
             await taking.ended.wait(is_async)
         while True:
             with parts.lock:
-                round = self._begin(is_async, task, name, topic, waits=seconds != 0)
+                round = self._begin(is_async, task, name, topic, seconds)
             try:
                 await self._wait(round, task, seconds)
                 if self._has_timed_out(round):
@@ -128,16 +129,20 @@ class Inbox:
         self._has_handler_returned = True
         self._replay_if_unreturned()
 
-    def warn_of_unreturned(self) -> None:
+    def unread_takes(self) -> list[str]:
+        """Returns the takes whose messages no call has returned. The server queues those again."""
         last = [self._unreturned.name] if self._unreturned else []
-        for name in [*self._left.names, *last]:
-            if messages := self._messages_of(name):
-                self._parts.warn(
-                    f"the handler has returned without the {len(messages)} messages that receive({name!r}) has taken, "
-                    f"such as {messages[0]['id']!r}; end that call with timeout_seconds or race, or call receive again"
-                )
+        names = [name for name in dict.fromkeys([*self._left.names, *last]) if self._messages_of(name) != []]
+        if len(names) > _MAX_UNREAD_TAKES:
+            self._parts.warn(
+                f"the handler has returned without the messages of {len(names)} cancelled calls of receive, and only "
+                f"{_MAX_UNREAD_TAKES} are queued again; end those calls with timeout_seconds or race"
+            )
+        return names[:_MAX_UNREAD_TAKES]
 
-    def _begin(self, is_async: bool, task: RunTask | None, name: str, topic: str | None, waits: bool) -> _Round:
+    def _begin(
+        self, is_async: bool, task: RunTask | None, name: str, topic: str | None, seconds: float | None
+    ) -> _Round:
         driver = self._parts.driver
         driver.raise_if_interrupted()
         driver.raise_if_lost_race(is_wait=True)
@@ -149,12 +154,12 @@ class Inbox:
         visit = self._left.visit(lane, series)
         inherited = self._left.inherit(visit)
         return _Round(
-            name=inherited or self._rounds.begin(lane, series),
+            name=inherited or self._rounds.begin(lane, series, seconds),
             lane=lane,
             visit=visit,
             is_inherited=inherited is not None,
             is_async=is_async,
-            waits=waits and inherited is None,
+            waits=seconds != 0 and inherited is None,
             take=Pending(driver.next_id(), None, driver.scopes.current),
             parent=driver.scopes.parent or next(iter(driver.scopes.possible_parents), None),
         )

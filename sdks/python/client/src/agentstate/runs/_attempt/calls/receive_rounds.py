@@ -51,14 +51,32 @@ class ReceiveRounds:
         self._highest_rounds: dict[str, int] = {}
         self._continued = {note["name"] for note in journal.notes_of("empty")}
         """The rounds after whose empty take a call has waited again."""
+        self._outdated = {note["name"] for note in journal.notes_of("outdated")}
+        self._timeouts: dict[str, float | None] = {}
+        """The timeout with which each round has begun to wait in this attempt."""
         for note in journal.notes_of("receive"):
             self._add(Series.of(note), note["round"])
 
-    def begin(self, lane: str, series: Series) -> str:
+    def begin(self, lane: str, series: Series, seconds: float | None) -> str:
         """Returns the name of the next round."""
         cursor = self._cursors.setdefault((lane, series), _Cursor())
-        if cursor.closed:
-            return cursor.closed.popleft()
+        while cursor.closed and self._is_outdated(cursor.closed[0], seconds):
+            cursor.closed.popleft()
+        name = cursor.closed.popleft() if cursor.closed else self._next_round(cursor, series)
+        if seconds != 0:
+            self._timeouts.setdefault(name, seconds)
+        return name
+
+    def _is_outdated(self, round_name: str, seconds: float | None) -> bool:
+        """A closed round keeps its deadline, so a call with another timeout leaves it. A replay repeats that choice."""
+        has_outcome = any(place_of(kind, round_name) in self._journal.results for kind in ("sleep", "messages"))
+        has_other_timeout = seconds != 0 and self._timeouts.get(round_name, seconds) != seconds
+        if has_other_timeout and not has_outcome and round_name not in self._outdated:
+            self._outdated.add(round_name)
+            self._journal.add_note({"type": "outdated", "name": round_name})
+        return round_name in self._outdated
+
+    def _next_round(self, cursor: _Cursor, series: Series) -> str:
         cursor.count += 1
         known = self._lists.get(series, ())
         return known[cursor.count - 1] if cursor.count <= len(known) else self._create(series)
