@@ -242,6 +242,22 @@ describe('a fork', () => {
     },
   );
 
+  it('leaves a message queued if the merge discards the run that took it in the fork', async () => {
+    await api.send('taker');
+    await api.send('message', { if_busy: 'join' });
+    const forked = await fork();
+    await api.report((await api.claimWakes())[0]!, { end: { type: 'done' } });
+    const [taker] = await forked.claimWakes();
+    await forked.report(taker!, { take: { name: 'steer' } });
+    await forked.report(taker!, { end: { type: 'done' } });
+    expect((await merge('ours')).status).toBe(200);
+    const [message] = await api.claim();
+    expect(message).toMatchObject({ run: { id: 'message' } });
+    await api.report(message!, { events: output('hello'), end: { type: 'done' } });
+    const events = (await api.call('GET', 'runs/message/events')).text;
+    expect([events.includes('hello'), events.includes('"taken_by":"taker"')]).toEqual([true, false]);
+  });
+
   it('brings back no events of a run that the origin has erased', async () => {
     await api.waiting('a');
     await fork();
