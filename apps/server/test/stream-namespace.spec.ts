@@ -35,9 +35,9 @@ it('serves every route of the namespace like that of another one', async () => {
   };
   expect(routes.length).toBeGreaterThan(30);
   for (const [method, path] of routes)
-    expect(await respond(/^\/(runs|rewind)/.test(path) ? '%73tream' : 'stream', method, path)).toEqual(
-      await respond('other', method, path),
-    );
+    expect(
+      await respond(/^\/(runs|rewind|triggers)/.test(path) ? '%73tream' : 'stream', method, path),
+    ).toEqual(await respond('other', method, path));
   expect(test.commands.filter(({ ns }) => ns === 'streams')).toEqual([]);
 }, 60_000);
 

@@ -7,7 +7,7 @@ const NATIVE = /^\/v1\/([^/?#]+)\/streams\/([^/?#]+)$/;
 
 // `/v1/stream/…` is also the beginning of every route of the namespace `stream`. A new route must be added here.
 // Those of runs are not: `runs/…` is a likely id of a stream, and `/v1/%73tream/runs` reaches them.
-// Neither is `rewind`: a released server accepts a stream of that name.
+// Neither are `rewind` and `triggers/…`: a released server accepts streams with those names.
 /** Routes whose requests can look like those of a stream. A stream with such a path could not be read back. */
 const RESERVED = /^(?:feed|watch|objects(?:\/[^/]+(?:\/history)?)?|(?:lease|streams)\/[^/]+)$/;
 const POST_ROUTES = /^(?:batch|claim|delete|erase|fork|get|merge|query|search)$/;
