@@ -73,7 +73,7 @@ class _Runs:
             "retry_of": None if retry_of is None else checked_name("id of a run", retry_of),
             "delay_seconds": seconds_from_now("delay_seconds", delay),
             **child_fields(options),
-            # Servers up to version 0.4.0 refuse this field.
+            # Servers up to version 0.4 refuse this field.
             **({} if topic is None else {"topic": checked_name("topic", topic)}),
         }
         return await self._routes.send(fields, lease)
