@@ -33,6 +33,7 @@ it('every admin route without a body names the parameter, or refuses it', async 
     }
   }
   expect(refusing.sort()).toEqual([
+    '/admin/clock',
     '/admin/cluster/nodes/{node_id}',
     '/admin/dump',
     '/admin/namespaces/{ns}/removal',

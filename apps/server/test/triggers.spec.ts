@@ -197,12 +197,18 @@ describe('a filter', () => {
   });
 
   it('waits above its rate, and loses no change', async () => {
+    // The metric also counts the triggers of other tests.
+    const throttled = async (): Promise<number> => {
+      const { text } = await test.send('GET', '/metrics');
+      return Number(/^triggers_throttled\{reason="rate"\} (\d+)$/m.exec(text)?.[1]);
+    };
+    const others = await throttled();
     await putTrigger({ ...TICKETS, max_runs_per_hour: 2 });
     for (const id of ['t-1', 't-2', 't-3']) await put(id);
     await waitsFor('rate');
     expect(await trigger()).toMatchObject({ state: 'throttled' });
     expect(await firedFor()).toEqual(['t-1', 't-2']);
-    expect((await test.send('GET', '/metrics')).text).toContain('triggers_throttled{reason="rate"} 1');
+    expect(await throttled()).toBe(others + 1);
     await putTrigger(TICKETS);
     expect(await settled()).toEqual(['t-1', 't-2', 't-3']);
   });
