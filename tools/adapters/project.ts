@@ -9,8 +9,8 @@ import { AGENTSTATE } from '../launcher/server-process';
 import { withScriptedModel } from './scripted-model';
 
 export const ROOT = path.join(AGENTSTATE, '../..');
-/** Only ends a hanging command. A first installation downloads hundreds of megabytes. */
-export const DEADLINE_MS = 900_000;
+/** Only ends a hanging command. The largest suite can take a quarter of an hour on a busy machine. */
+export const DEADLINE_MS = 1_800_000;
 export const NPM_INSTALL = [
   'install',
   '--ignore-scripts',
