@@ -45,7 +45,12 @@ export function triggersPart({ clock, driver, jobs }: NodeContext): TriggersPart
       } while (!pass.isCancelled && deskOf(replica).isDue);
     },
   });
+  // The last export of metrics comes after the node has closed its stores.
+  let isStopped = false;
   return {
+    stop(): void {
+      isStopped = true;
+    },
     tick(): void {
       for (const [replica, desk] of desks) {
         if (desk.isCurrent && job.holds(replica)) continue;
@@ -67,7 +72,7 @@ export function triggersPart({ clock, driver, jobs }: NodeContext): TriggersPart
         new Map(
           THROTTLE_REASONS.map((reason) => [
             reason,
-            led().reduce((sum, { reader }) => sum + countThrottled(reader, reason), 0),
+            isStopped ? 0 : led().reduce((sum, { reader }) => sum + countThrottled(reader, reason), 0),
           ]),
         ),
     },
