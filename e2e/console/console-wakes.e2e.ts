@@ -16,7 +16,7 @@ if (installedChromium() === undefined)
   test.skip('left out: the console, because Chromium is not installed', () => undefined);
 else describe('messages and triggers in the console', wakeTests);
 
-/** Goal: an operator sees what has woken a run, and controls triggers. Method: Chromium, and one node with keys. */
+/** Goal: an operator sees the cause of a run, and controls triggers. Method: Chromium, and one node with keys. */
 function wakeTests(): void {
   const scratch = new Scratch();
   let browser: Browser;

@@ -76,7 +76,7 @@ export async function startServer({ port = 0, dataDir, env }: ServerOptions = {}
   return { url, advance: (seconds, options) => advance(url, seconds, options), stop };
 }
 
-/** Uses no `fetch`, which tests often replace, and which gives up after five minutes. */
+/** Uses no `fetch`, which tests often replace, and which times out after five minutes. */
 async function advance(
   url: string,
   seconds: number,
