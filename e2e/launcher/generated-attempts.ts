@@ -182,6 +182,7 @@ class Simulation {
       parent,
       lane: `${outer ? `${outer.name}.` : ''}${task ? `/${task}` : ''}`,
       batch: isInBatch ? this.batch : ++this.batch,
+      isRacing: Boolean(planned.branch),
       isNew: (kind === 'once' || kind === 'child') && !this.earlierPlaces.includes(place),
       ...(kind === 'once' && { errorPlace: `error ${name}\n${count}` }),
       ...(kind === 'once' && this.random.chance(0.02) && { cancelledMs: 50 }),

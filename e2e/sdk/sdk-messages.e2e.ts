@@ -86,6 +86,27 @@ function aroundFirstTake(around: (send: () => Promise<Response>) => Promise<Resp
   };
 }
 
+it.each(['late', 'removed'])('replays a race whose loser is %s', async (loserIs) => {
+  const handler: Handler = async (run) => {
+    const isReplay = run.attempt > 1;
+    const loser = async () => {
+      if (isReplay) await delay(300);
+      return run.receive(loserIs === 'late' ? 'next' : 'early');
+    };
+    const winner = async () => {
+      if (!isReplay) await until('the wait', async () => (await runs.get('taker')).waitsFor.length > 0);
+      return run.once('work', () => 'won');
+    };
+    const first = await run.race(isReplay && loserIs === 'removed' ? [winner] : [loser, winner]);
+    await run.once('note', () => first);
+    if (!isReplay) throw new Error('the model is down');
+    await post('late');
+    return [first, inputsOf(await run.receive('next'))];
+  };
+  const run = await served(handler, { retryDelay: 0, maxAttempts: 2, onError: () => undefined });
+  expect(run.output).toEqual(['won', ['late']]);
+});
+
 describe.each([DAY, 0])('with a suspension after %i s', (suspendAfterSeconds) => {
   const finished = (handler: Handler, scenario: Scenario = {}) =>
     served(handler, { suspendAfterSeconds, version: 'v1', ...scenario });

@@ -192,6 +192,39 @@ def test_the_loser_of_a_race_takes_nothing_and_can_wait_again(chat, kind, stay):
 
 
 @either
+@pytest.mark.parametrize("is_removed", [False, True], ids=["late", "removed"])
+def test_a_replay_lets_a_late_loser_make_its_call(chat, kind, is_removed):
+    is_async = kind == "AsyncClient"
+
+    async def handle(run):
+        is_replay = run.attempt > 1
+        decided = Flag()
+
+        async def loser():
+            if is_replay:
+                await decided.wait(is_async, 0.3)
+            return await inputs(run, "early" if is_removed else "next")
+
+        async def winner():
+            while not is_replay and not chat.runs.get(run.id).waits_for:
+                await decided.wait(is_async, 0.01)
+            return await result_of(run.once("work", lambda key: "won"))
+
+        branches = [winner] if is_replay and is_removed else [loser, winner]
+        first = await result_of(run.race(*(plain(kind, branch) for branch in branches)))
+        decided.set()
+        await result_of(run.once("note", lambda key: first))
+        if not is_replay:
+            raise ConnectionError("the model is down")
+        chat.say("late")
+        return [first, await inputs(run, "next")]
+
+    with chat.served(handle, kind):
+        assert chat.output() == ["won", ["late"]]
+    assert len(chat.errors) == 1
+
+
+@either
 def test_a_race_is_not_lost_during_a_take(chat, kind, slow_take):
     chat.say("mine")
     is_async = kind == "AsyncClient"

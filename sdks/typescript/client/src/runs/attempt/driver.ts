@@ -139,7 +139,7 @@ export class Driver {
 
   /** Returns the place of a call's outcome. If it has none yet, `start` runs in the caller's asynchronous context. */
   async call(
-    call: Omit<CallEvent, 'type' | 'parent' | 'batch' | 'branch'>,
+    call: Omit<CallEvent, 'type' | 'parent' | 'batch' | 'branch' | 'isRacing'>,
     start: () => Promise<void>,
   ): Promise<string> {
     let working: Promise<void> | undefined;
@@ -150,7 +150,9 @@ export class Driver {
         const started = new Promise<void>((go) => this.pending.set(call.id, { start: go, deliver, reject }));
         started.then(() => (working = start())).catch(reject);
         const branch = this.adapter.taskOf?.()?.branch;
-        this.send({ type: 'call', parent: this.scopes.parent, batch: this.currentBatch(), branch, ...call });
+        const { parent, current } = this.scopes;
+        const isRacing = current.some((scope) => scope.branch);
+        this.send({ type: 'call', parent, batch: this.currentBatch(), branch, isRacing, ...call });
       });
     } catch (error) {
       // A function is unwound before its caller, whose resources it may use.

@@ -183,7 +183,7 @@ export class Calls {
       if (required) return [{ call, note: required, state: 'new' }];
       const note = lane.blockerOf(call);
       const hasEnded = this.outcomeOf(call) ?? lane.recordedCancellation(call);
-      const mayComeLater = waitingLanes.has(call.lane) && note?.type !== 'activity';
+      const mayComeLater = waitingLanes.has(call.lane) && note?.type !== 'activity' && note?.type !== 'open';
       return note ? [{ call, note, state: hasEnded && !mayComeLater ? 'ended' : 'waiting' }] : [];
     });
   }

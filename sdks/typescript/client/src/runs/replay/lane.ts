@@ -68,6 +68,7 @@ export class Lane {
     this.rule = call.rule;
     this.firstCallMs ??= now.ms;
     this.recording.repeat(recorded?.call);
+    this.recording.stopAwaiting(call.key);
     if (this.owed.delete(call.key) && this.owed.size === 0) this.isProbing = false;
     // The data of a question has changed, or a worker of 0.3 has removed an error.
     if (recorded?.end?.note.type === 'outcome' && !isStored) this.revoke(call);
@@ -117,6 +118,7 @@ export class Lane {
         if (this.recording.wereCalledTogether(call.key, note.call)) this.steps.excuse(note.call);
         else this.owed.set(note.call, note);
       }
+      for (const note of this.recording.rivalsOf(call.key)) this.recording.stopAwaiting(note.call);
       this.isProbing = this.owed.size > 0;
     }
     this.end(call, 'outcome', now, error !== undefined);
@@ -140,9 +142,13 @@ export class Lane {
 
   /** Returns a recorded event for which the outcome of a call must wait. */
   blockerOf(call: Call): Note | undefined {
+    const maySkipCalls = this.isProbing || call.rule === 'resumed';
+    // A loser that misses its call would leave the notes of that call to the next one with its name.
+    const awaitsRivals = call.isRacing && !maySkipCalls;
     return (
       this.recordedCancellation(call) ??
-      this.recording.before(call.key, this.open, this.isProbing || call.rule === 'resumed').next().value ??
+      this.recording.before(call.key, this.open, maySkipCalls).next().value ??
+      (awaitsRivals ? this.recording.rivalsOf(call.key).next().value : undefined) ??
       (this.quiet.has(call) ? this.recording.of(call.key)?.activity : undefined)
     );
   }

@@ -34,6 +34,8 @@ export interface CallEvent {
   readonly parent?: number | undefined;
   /** The branch of the caller, if the language or a framework identifies it. */
   readonly branch?: number | undefined;
+  /** A branch of `race` makes the call, so its outcome can keep the other branches from making theirs. */
+  readonly isRacing?: boolean;
   /** A new answer to this question is left to a replay. */
   readonly suspends?: boolean | undefined;
   /** A stored error records that the call was cancelled after this time. */

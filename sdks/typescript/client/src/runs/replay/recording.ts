@@ -26,6 +26,8 @@ export class Recording {
   private readonly followers = new Map<string, Entry[]>();
   /** These entries came after a revoked one, so the handler may not repeat them. */
   private readonly optional = new Set<Entry>();
+  /** The `open` notes of the calls that this attempt has not made yet, oldest first. */
+  private readonly awaited = new Map<string, Entry>();
   private repeatedCount = 0;
 
   add(note: Note): void {
@@ -35,6 +37,7 @@ export class Recording {
     const entry = { note, position: this.entries.length, earlier, isRepeated: false };
     this.calls.set(note.call, recorded);
     if (note.type === 'open') {
+      if (recorded.since === undefined) this.awaited.set(note.call, entry);
       recorded.since ??= entry.position;
       return;
     }
@@ -69,6 +72,7 @@ export class Recording {
   revoke(key: string): void {
     const recorded = this.calls.get(key);
     if (!recorded) return;
+    this.stopAwaiting(key);
     recorded.since = undefined;
     recorded.activity = undefined;
     if (!recorded.end) return;
@@ -95,6 +99,21 @@ export class Recording {
       if (after === undefined || this.calls.get(after)?.end?.isRepeated) return note;
     }
     return undefined;
+  }
+
+  stopAwaiting(key: string): void {
+    this.awaited.delete(key);
+  }
+
+  /** Yields the calls that were open when a call was made, and that this attempt has not made yet. */
+  *rivalsOf(key: string): Generator<Note, undefined> {
+    const own = this.calls.get(key)?.call;
+    if (!own) return;
+    for (const [other, { note, position }] of this.awaited) {
+      if (position > own.position) return;
+      const endPosition = this.calls.get(other)?.end?.position ?? Infinity;
+      if (endPosition > own.position) yield { ms: own.note.ms ?? 0, ...note };
+    }
   }
 
   /** Yields the events that came while a call was open, and that this attempt has not repeated yet. */

@@ -70,6 +70,7 @@ class Callers:
             possible_parents=driver.scopes.possible_parents,
             branch=self._branch_of(is_async, id),
             task=task.id if task else None,
+            is_racing=any(scope.branch for scope in driver.scopes.current),
         )
 
     def first_call_during(self, errors: Sequence[BaseException]) -> int | None:

@@ -197,7 +197,7 @@ class Calls:
                 yield Blocked(call, required, "new")
             elif note := lane.blocker_of(call):
                 has_ended = self._outcome_of(call) or lane.recorded_cancellation(call)
-                may_come_later = call.lane in waiting_lanes and note["type"] != "activity"
+                may_come_later = call.lane in waiting_lanes and note["type"] not in ("activity", "open")
                 yield Blocked(call, note, "ended" if has_ended and not may_come_later else "waiting")
 
     def may_have_lost_race(self, call: Call) -> bool:

@@ -84,6 +84,7 @@ class Lane:
         if self._first_call_ms is None:
             self._first_call_ms = now.ms
         self.recording.repeat(recorded.call)
+        self.recording.stop_awaiting(call.key)
         if self._owed.pop(call.key, None) and not self._owed:
             self._is_probing = False
         # The data of a question has changed, or a worker of 0.3 has removed an error.
@@ -140,6 +141,8 @@ class Lane:
                     self._steps.excuse(note["call"])
                 else:
                     self._owed[note["call"]] = note
+            for note in [*self.recording.rivals_of(call.key)]:
+                self.recording.stop_awaiting(note["call"])
             self._is_probing = bool(self._owed)
         self._end(call, "outcome", now, error is not None)
         if error is None:
@@ -167,9 +170,12 @@ class Lane:
     def blocker_of(self, call: Call) -> Note | None:
         """Returns a recorded event for which the outcome of a call must wait."""
         may_skip_calls = self._is_probing or call.rule == "resumed"
+        # A loser that misses its call would leave the notes of that call to the next one with its name.
+        awaits_rivals = call.is_racing and not may_skip_calls
         return (
             self.recorded_cancellation(call)
             or next(self.recording.before(call.key, self._open, may_skip_calls), None)
+            or (next(self.recording.rivals_of(call.key), None) if awaits_rivals else None)
             or (self.recording.of(call.key).activity if call in self._quiet else None)
         )
 

@@ -55,6 +55,8 @@ class CallEvent:
     """The running functions to which a thread without the context may belong. All count as its parents."""
     branch: int | None = None
     """The task or the thread of the caller."""
+    is_racing: bool = False
+    """A branch of ``race`` makes the call, so its outcome can keep the other branches from making theirs."""
     suspends: bool = False
     """A new answer to this question is left to a replay."""
     cancelled_ms: int | None = None

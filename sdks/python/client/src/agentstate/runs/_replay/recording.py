@@ -38,6 +38,8 @@ class Recording:
         self._optional: set[Entry] = set()
         """These entries came after a revoked one, so the handler may not repeat them."""
         self._repeated_count = 0
+        self._awaited: dict[str, Entry] = {}
+        """The ``open`` notes of the calls that this attempt has not made yet, oldest first."""
 
     def add(self, note: Note) -> None:
         if note["type"] == "revoke":
@@ -47,6 +49,7 @@ class Recording:
         if note["type"] == "open":
             if recorded.since is None:
                 recorded.since = entry.position
+                self._awaited.setdefault(note["call"], entry)
             return
         if note["type"] == "activity":
             recorded.activity = note
@@ -81,6 +84,7 @@ class Recording:
     def revoke(self, key: str) -> None:
         """Forgets the end of a call and the events before it, because it is made again."""
         recorded = self.of(key)
+        self.stop_awaiting(key)
         recorded.since = None
         recorded.activity = None
         if not recorded.end:
@@ -106,6 +110,19 @@ class Recording:
             if after is None or ((end := self.of(after).end) and end.is_repeated):
                 return entry.note
         return None
+
+    def stop_awaiting(self, key: str) -> None:
+        self._awaited.pop(key, None)
+
+    def rivals_of(self, key: str) -> Iterator[Note]:
+        """Yields the calls that were open when a call was made, and that this attempt has not made yet."""
+        if not (own := self.of(key).call):
+            return
+        for other, entry in self._awaited.items():
+            if entry.position > own.position:
+                return
+            if not (end := self.of(other).end) or end.position > own.position:
+                yield {**entry.note, "ms": own.note.get("ms", 0)}
 
     def before(self, key: str, open: Container[str], may_skip_calls: bool) -> Iterator[Note]:
         """Yields the events that came while a call was open, and that this attempt has not repeated yet."""
