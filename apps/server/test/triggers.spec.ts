@@ -59,6 +59,21 @@ describe('a definition', () => {
     expect((await api.call('DELETE', 'triggers/triage')).status).toBe(404);
   });
 
+  it("keeps an operator's pause until a request has paused: false", async () => {
+    const stateAfter = async (fields: object): Promise<unknown[]> => {
+      const stored = (await putTrigger({ every_seconds: 600, ...fields })).json<Fields>();
+      return [stored['state'], stored['keep_paused']];
+    };
+    expect(await stateAfter({ paused: true })).toEqual(['paused', false]);
+    expect(await stateAfter({})).toEqual(['active', false]);
+    await stateAfter({ paused: true });
+    for (const fields of [{ keep_paused: true }, {}, { paused: true }, { every_seconds: 60 }])
+      expect(await stateAfter(fields)).toEqual(['paused', true]);
+    expect(await trigger()).toMatchObject({ every_seconds: 60, next_at: null });
+    expect(await stateAfter({ paused: false, keep_paused: true })).toEqual(['active', false]);
+    expect(await stateAfter({})).toEqual(['active', false]);
+  });
+
   it.each([
     [{}, 'cron'],
     [{ cron: '* * * * *', every_seconds: 5 }, 'cron'],

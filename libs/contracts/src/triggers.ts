@@ -43,6 +43,8 @@ export interface PutTrigger {
   /** A {@link TriggerDefinition}. Equal definitions have equal texts. */
   readonly definitionJson: string;
   readonly isPaused: boolean;
+  /** Begins or ends a pause that outlasts the puts without this field. */
+  readonly keepsPause?: boolean | undefined;
   /** The next time of its `cron`. Replicas can't compute it, because their zone data can differ. */
   readonly nextMs?: number | undefined;
 }

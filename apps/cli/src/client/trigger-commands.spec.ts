@@ -25,6 +25,15 @@ it.each([
 });
 
 it.each([
+  ['pause', true],
+  ['resume', false],
+])('%s sends the stored definition with a pause that outlasts other puts: %s', async (command, paused) => {
+  await node.run(['triggers', command, 'a', 'daily']);
+  const body = JSON.stringify({ cron: DAILY.cron, time_zone: DAILY.time_zone, paused, keep_paused: paused });
+  expect(node.received).toMatchObject([{ method: 'GET' }, { method: 'PUT', body }]);
+});
+
+it.each([
   [['put', 'a', 'daily']],
   [['put', 'a', 'daily', '--cron', '0 7 * * *', '--type', 'ticket']],
   [['put', 'a', 'daily', '--changes', '{}', '--type', 'ticket']],

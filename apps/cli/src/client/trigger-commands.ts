@@ -35,7 +35,7 @@ export function triggersCommand(terminal: Terminal): Command {
     .addCommand(listCommand(terminal))
     .addCommand(getCommand(terminal))
     .addCommand(putCommand(terminal))
-    .addCommand(pauseCommand(terminal, 'pause', 'stop the firings of a trigger, and keep its definition'))
+    .addCommand(pauseCommand(terminal, 'pause', 'stop the firings of a trigger until it is resumed'))
     .addCommand(pauseCommand(terminal, 'resume', 'let a paused trigger fire again, from the present'))
     .addCommand(deleteCommand(terminal));
 }
@@ -182,7 +182,7 @@ function pauseCommand(terminal: Terminal, name: 'pause' | 'resume', description:
   const paused = name === 'pause';
   return onTrigger(name, description).action((ns: string, id: string, options: ConnectionOptions) =>
     printTrigger(ns, options, terminal, async (triggers) =>
-      triggers.put(id, { ...(await triggers.get(id)), paused }),
+      triggers.put(id, { ...(await triggers.get(id)), paused, keepPaused: paused }),
     ),
   );
 }

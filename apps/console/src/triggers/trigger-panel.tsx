@@ -74,7 +74,7 @@ function Pause({ ns, trigger: { id, paused } }: Props): ReactNode {
   const { mutate, error, isPending } = useWrite(async (client) => {
     const { triggers } = client.runs(ns);
     // A put replaces the whole definition, and the shown one may be outdated.
-    await triggers.put(id, { ...(await triggers.get(id)), paused: !paused });
+    await triggers.put(id, { ...(await triggers.get(id)), paused: !paused, keepPaused: !paused });
   });
   return (
     <>

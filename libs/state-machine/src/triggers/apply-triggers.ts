@@ -50,9 +50,12 @@ function resultsOf(commit: RunsCommit, action: TriggerAction): readonly Operatio
 }
 
 function put(commit: RunsCommit, action: PutTrigger): Applied | undefined {
-  const { id, definitionJson, isPaused } = action;
+  const { id, definitionJson } = action;
   const stored = triggerIn(commit, id);
-  if (stored?.definitionJson === definitionJson && stored.isPaused === isPaused) return undefined;
+  const keepsPause = action.keepsPause ?? stored?.keepsPause ?? false;
+  const isPaused = action.isPaused || keepsPause;
+  const hasSameState = stored?.isPaused === isPaused && stored.keepsPause === keepsPause;
+  if (hasSameState && stored.definitionJson === definitionJson) return undefined;
   // A client may have written the progress of a paused trigger.
   const active = stored?.isPaused === false ? stored : undefined;
   const trigger = new StoredTrigger({ id, definitionJson, isPaused, progress: historyOf(stored) });
@@ -64,7 +67,7 @@ function put(commit: RunsCommit, action: PutTrigger): Applied | undefined {
     ...NOT_THROTTLED,
     offset_ms: (trigger.kind === 'schedule' && spreadMs(commit, trigger)) || undefined,
   };
-  saveTrigger(commit, isPaused ? trigger : trigger.with(progress));
+  saveTrigger(commit, trigger.with(isPaused ? { keep_paused: keepsPause || undefined } : progress));
   return undefined;
 }
 

@@ -33,6 +33,8 @@ export interface Progress {
   readonly cursor?: ChangeCursor | undefined;
   readonly rewound?: readonly (readonly [first: number, last: number])[] | undefined;
   readonly gap_ms?: number | undefined;
+  /** Set while it stays paused until a put ends that explicitly. */
+  readonly keep_paused?: true | undefined;
   readonly last_run?: string | undefined;
   readonly recent?: RecentRuns | undefined;
   /** Set while it is throttled. The leader alone times the tries against a quota. */
@@ -123,6 +125,10 @@ export class StoredTrigger {
 
   get kind(): TriggerKind {
     return this.definition.changes === undefined ? 'schedule' : 'filter';
+  }
+
+  get keepsPause(): boolean {
+    return this.isPaused && this.progress.keep_paused === true;
   }
 
   /** The thread of all its runs; `undefined` if each object has its own. */

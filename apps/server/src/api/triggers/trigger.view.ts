@@ -49,6 +49,9 @@ export class TriggerView {
   @ApiProperty({ example: false })
   paused!: boolean;
 
+  @ApiProperty({ example: false })
+  keep_paused!: boolean;
+
   @ApiProperty(NUMBER)
   spread_seconds!: number | null;
 
@@ -104,6 +107,7 @@ export function triggerJson(trigger: StoredTrigger, { capability }: Pick<Access,
     timeout_seconds: definition.timeout_seconds ?? null,
     retention_seconds: definition.retention_seconds ?? null,
     paused: isPaused,
+    keep_paused: trigger.keepsPause,
     spread_seconds: definition.spread_seconds ?? null,
     max_runs_per_hour: definition.max_runs_per_hour ?? null,
     state,

@@ -22,7 +22,7 @@ import { rejection, sendDeleted, sendJson, sendPage } from '../responses/respons
 import { runIdOf } from '../runs/runs.controller';
 import { type Done, EngineWrites } from '../writes/engine-writes';
 import { triggerJson, TriggerView } from './trigger.view';
-import { definitionJsonOf, firstCronMs, TriggerDto } from './triggers.dto';
+import { definitionJsonOf, firstCronMs, keepsPause, TriggerDto } from './triggers.dto';
 
 const TRIGGER_PATH: readonly Parameter[] = [
   { name: 'id', description: 'Id of the trigger, percent-encoded', example: 'briefing' },
@@ -65,6 +65,7 @@ export class TriggersController {
       id: runIdOf(request),
       definitionJson: definitionJsonOf(access.ns, body),
       isPaused: body.paused === true,
+      keepsPause: keepsPause(body),
       nextMs: firstCronMs(body, this.engine.time.nowMs()),
     });
     const trigger = results[0]?.kind === 'object' ? StoredTrigger.parse(results[0].json) : undefined;

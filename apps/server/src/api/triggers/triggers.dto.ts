@@ -42,6 +42,9 @@ export class TriggerDto extends IntersectionType(NewRunDto, PickType(SendRunDto,
   @OptionalField(SWITCH, { description: 'A paused trigger resumes from the present' })
   paused?: boolean | null;
 
+  @OptionalField(SWITCH, { description: 'Pauses it until a request has paused: false' })
+  keep_paused?: boolean | null;
+
   @OptionalField(seconds({ minimum: 0 }), {
     description: 'Delays each firing by a stable offset, up to this time',
   })
@@ -81,6 +84,11 @@ export function definitionJsonOf(ns: string, body: TriggerDto): string {
     'input',
     `a trigger can have ${LIMITS.triggerBytes} bytes; store large values as objects, and pass their ids`,
   );
+}
+
+/** `paused: false` has priority, because a client may send the other fields of a response again. */
+export function keepsPause({ paused, keep_paused: keepPaused }: TriggerDto): boolean | undefined {
+  return paused === false ? false : keepPaused || undefined;
 }
 
 function plainSeconds(given: Seconds | null | undefined): number | undefined {

@@ -37,6 +37,8 @@ export interface TriggerDefinition<Input = unknown> {
   readonly retentionSeconds?: number | null | undefined;
   /** A paused trigger doesn't fire. */
   readonly paused?: boolean | null | undefined;
+  /** Pauses it until a `put` has `paused: false`, so that the `put` of a starting worker doesn't resume it. */
+  readonly keepPaused?: boolean | null | undefined;
   /** Delays each firing by a stable offset of up to this time. */
   readonly spreadSeconds?: number | null | undefined;
   /** Limits the runs within any hour. Default: 10,000 for `changes`, otherwise no limit. */
@@ -88,6 +90,7 @@ const DEFINITION_FIELDS: Readonly<Record<keyof TriggerDefinition, string>> = {
   timeoutSeconds: 'timeout_seconds',
   retentionSeconds: 'retention_seconds',
   paused: 'paused',
+  keepPaused: 'keep_paused',
   spreadSeconds: 'spread_seconds',
   maxRunsPerHour: 'max_runs_per_hour',
 };

@@ -51,6 +51,8 @@ class TriggerDefinition(TypedDict, total=False):
     """A run expires this long after its end. Default: the option of ``client.runs``."""
     paused: bool | None
     """A paused trigger doesn't fire."""
+    keep_paused: bool | None
+    """Pauses it until a ``put`` has ``paused=False``, so that the ``put`` of a starting worker doesn't resume it."""
     spread_seconds: float | timedelta | None
     """Delays each firing by a stable offset of up to this time."""
     max_runs_per_hour: int | None
@@ -86,6 +88,8 @@ class Trigger(WireModel):
     """A run expires this long after its end."""
     paused: bool = False
     """Whether it is paused."""
+    keep_paused: bool | None = None
+    """Whether only ``paused=False`` resumes it."""
     spread_seconds: float | None = None
     """The maximum delay of a firing."""
     max_runs_per_hour: int | None = None
