@@ -147,6 +147,21 @@ test('a handler that outlasts the wait is named, and reaches its time limit', as
   });
 });
 
+test('a worker stays connected until it reports the end of a terminated run', async () => {
+  const server = await start();
+  const advance = async () =>
+    (await call(server, 'POST', '/admin/clock', { advance_seconds: 1, wait_seconds: 2.5 })).body['busy'];
+  await runsOf(server).send('t', null, { id: 'slow' });
+  const { body } = await call(server, 'POST', '/v1/a/runs/claim', { owner: 'w', ttl: 60, wait_seconds: 1 });
+  const [{ lease }] = body as unknown as [{ lease: { token: number } }];
+  await call(server, 'POST', '/v1/a/runs/terminate', { thread: 't' });
+  await runsOf(server).send('next', null);
+  expect(await advance()).toEqual(['runs/queue/next in a']);
+  const report = { run: 'slow', token: lease.token, seq: 0, end: { type: 'hand_over' } };
+  await call(server, 'POST', '/v1/a/runs/reports', { reports: [report] });
+  expect(await advance()).toBeUndefined();
+});
+
 function withResolver(): { readonly promise: Promise<void>; readonly resolve: () => void } {
   let resolve!: () => void;
   const promise = new Promise<void>((given) => (resolve = given));

@@ -4,6 +4,7 @@ import type { Proposal } from '../../group/proposals';
 import type { Replica } from '../../group/replica';
 import type { Clock } from '../../ports';
 import { agentNamesOf } from '../claims/run-desk';
+import { OpenAttempts } from './open-attempts';
 
 /** A worker without a claim and without a run counts as connected for this time, because its next claim may be under way. */
 const NEXT_CLAIM_MS = 2_000;
@@ -33,8 +34,11 @@ export class ConnectedWorkers {
   private readonly workers = new Map<string, Worker>();
   /** The last report of each run whose attempt has not ended, by namespace and id. */
   private readonly lastReports = new Map<string, { readonly commitSeq: number; readonly atMs: number }>();
+  private readonly attempts: OpenAttempts;
 
-  constructor(private readonly clock: Pick<Clock, 'monotonicMs'>) {}
+  constructor(private readonly clock: Pick<Clock, 'monotonicMs'>) {
+    this.attempts = new OpenAttempts(clock);
+  }
 
   get isEmpty(): boolean {
     return this.workers.size === 0;
@@ -62,13 +66,13 @@ export class ConnectedWorkers {
   }
 
   proposed({ command }: Proposal, outcome: Promise<CommandOutcome>): void {
-    if (command.kind !== 'runs' || command.action.type !== 'report') return;
-    const { reports } = command.action;
     const record = (result: CommandOutcome): void => {
+      this.attempts.follow(command, result);
+      if (command.kind !== 'runs' || command.action.type !== 'report') return;
       this.reportCount += 1;
       if (result.kind !== 'done') return;
       const last = { commitSeq: result.commitSeq, atMs: this.clock.monotonicMs() };
-      for (const { id, end } of reports) {
+      for (const { id, end } of command.action.reports) {
         if (end) this.lastReports.delete(`${command.ns}\n${id}`);
         else this.lastReports.set(`${command.ns}\n${id}`, last);
       }
@@ -80,7 +84,7 @@ export class ConnectedWorkers {
   /** Returns a name for each attempt whose handler works, and for each due thread that a connected worker will claim. */
   unfinishedWork(replicas: readonly Replica[]): readonly string[] {
     const work: string[] = [];
-    const holders = new Set<string>();
+    const holders = new Set(this.attempts.owners());
     for (const { reader, time } of replicas)
       for (const lease of expiringLeases(reader, time.nowMs())) {
         const leased = leasedRun(reader, lease);
