@@ -1,6 +1,7 @@
 // The commands of runs. `sdks/runs/FORMAT.md` describes the objects and streams that they change.
 import type { ObjectVersion, Provenance } from './changes';
 import type { Fence, IdempotencyKey } from './identifiers';
+import { LIMITS } from './limits';
 import type { Operation } from './operations';
 import type { TriggerAction } from './triggers';
 
@@ -156,7 +157,19 @@ export type ServedAgents = Pick<WorkerSettings, 'agent' | 'agents' | 'supportsWa
  * Returns the tag `agent` of a queue whose first run needs a worker with {@link WorkerSettings.supportsWakes}. No agent has
  * this name, so other workers never get that run.
  */
-export const wakingAgent = (agent: string | null | undefined): string => `\n${agent ?? ''}`;
+export function wakingAgent(agent: string | null | undefined): string {
+  const bytes = ENCODER.encode(agent ?? '');
+  return bytes.length < LIMITS.tagBytes ? `\n${agent ?? ''}` : `\n\n${fnv64(bytes)}`;
+}
+
+const ENCODER = new TextEncoder();
+
+/** FNV-1a, in hex digits. It stands for a name that leaves no room in a tag. */
+function fnv64(bytes: Uint8Array): string {
+  let hash = 0xcbf29ce484222325n;
+  for (const byte of bytes) hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100000001b3n);
+  return hash.toString(16);
+}
 
 /** Returns the tags `agent` of the queues that a worker claims. `null` stands for the queues without one. */
 export function agentsOf({ agent, agents, supportsWakes }: ServedAgents): readonly (string | null)[] {
