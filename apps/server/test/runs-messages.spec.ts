@@ -144,6 +144,39 @@ it('keeps unstarted messages through an interruption, and gives none to the stop
   expect(idsOf(await api.runs('status=queued'))).toEqual(['message', 'urgent']);
 });
 
+it('keeps the tag of a queue within its limit, also for the longest name of an agent', async () => {
+  const agent = 'é'.repeat(LIMITS.tagBytes / 2);
+  await api.send('taker', { agent });
+  await receiveAndSuspend((await api.claimWakes({ agent }))[0]!);
+  await join('reply', { agent });
+  const { type, body, tags } = (await api.object('GET', 'queue/t')).json<Record<string, unknown>>();
+  expect((await api.call('PUT', 'objects/copy', { type, body, tags })).status).toBe(200);
+  expect(await api.claim({ agent })).toEqual([]);
+  expect(await api.claimWakes({ agent: `${agent.slice(0, -1)}è` })).toEqual([]);
+  expect(await api.claimWakes({ agent })).toMatchObject([{ run: { id: 'taker' } }]);
+});
+
+it('notes a rewind in the messages that an unsuccessful run has taken since its target', async () => {
+  const taker = await startTaker();
+  await join('earlier');
+  await take(taker, 'first');
+  const target = (await api.call('PUT', 'objects/mark', { body: 1 })).json<{ commit_seq: number }>();
+  await join('later');
+  await take(taker, 'second');
+  await api.report(taker, { end: { type: 'fail', error: 'no model' } });
+  await api.send('next');
+  const next = (await api.claimWakes())[0]!;
+  await join('settled');
+  await take(next, 'first');
+  await api.report(next, { end: { type: 'done' } });
+  expect((await api.call('POST', 'rewind', { at_seq: target.commit_seq })).status).toBe(200);
+  expect(await api.runs('taken=true')).toMatchObject([
+    { id: 'earlier', error: null },
+    { id: 'later', status: 'done', taken_by: 'taker', error: 'its namespace was rewound' },
+    { id: 'settled', error: null },
+  ]);
+});
+
 it('refuses a topic without join', async () => {
   expect((await api.send('a', { topic: 'mail' })).status).toBe(400);
 });

@@ -1,6 +1,6 @@
 // A rewind keeps the runs, so that a resent id doesn't run again. It ends the unfinished ones: their data is about to change.
 import { decodeUtf8, encodeUtf8 } from '#codec';
-import { type ChangeBatch, RUN_IDS } from '#contracts';
+import { type ChangeBatch, RUN_IDS, WAKE_TAGS } from '#contracts';
 import { ChangeRow } from '../rows/change-row';
 import { HeadRow, readLabels } from '../rows/head-row';
 import { dropFailure } from '../runs/failures';
@@ -32,7 +32,9 @@ export function* stopRuns(context: RewindContext): Steps<readonly ChangeBatch[]>
       break;
     }
     state.spend(row.length);
-    const { status, kept, thread = '' } = readLabels(labels).tags;
+    const { status, kept, thread = '', [WAKE_TAGS.takenBy]: taker } = readLabels(labels).tags;
+    if (taker !== undefined && seq > rewind.report.atSeq)
+      withdrawMessage(threads, decodeUtf8(key, prefix.length), taker);
     // A successor would depend on the same data.
     if (kept !== undefined) dropFailure(threads.commit, thread);
     const run = isUnfinished(status) && threads.run(decodeUtf8(key, prefix.length));
@@ -43,6 +45,13 @@ export function* stopRuns(context: RewindContext): Steps<readonly ChangeBatch[]>
   }
   if (rewind.next === undefined) rewind.phase = 'objects';
   return yield* threads.commit.finish();
+}
+
+/** Steering gives the messages of a run that has not succeeded to the next run, unless they have this error. */
+function withdrawMessage(threads: Threads, id: string, taker: string): void {
+  if (threads.tagsOf(taker)?.['status'] === 'done') return;
+  const message = threads.run(id);
+  if (message && message.text('error') !== REASON) threads.save(message.with({ error: REASON }));
 }
 
 function nextRunKey({ state, ns, rewind: { next } }: RewindContext): Uint8Array | undefined {
