@@ -218,7 +218,9 @@ async def test_each_message_arrives_once_whichever_write_fails(chat, client, ns,
 
     for name in ("_put", "_put_writes"):
         monkeypatch.setattr(AgentStateSaver, name, failing(getattr(AgentStateSaver, name)))
-    for point in itertools.count(1):
+    # An odd stride tries errors both before and after a commit.
+    stride = 1 if IS_FULL else 9
+    for point in itertools.count(stride, stride):
         countdown, chat = point, Chat(chat._either, client, f"{ns}/{point}")
         chat.during = {1: lambda chat=chat: chat.say("a", "b"), 2: lambda chat=chat: chat.say("c")}
         async with chat.serving(chat.graph(shape)) as (runs, history):

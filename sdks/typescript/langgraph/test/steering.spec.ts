@@ -231,7 +231,9 @@ test.each([
       return stored;
     });
   }
-  for (let point = 1, hasFailed = true; hasFailed; point++) {
+  // An odd stride tries errors both before and after a commit.
+  const stride = process.env['FULL_MATRIX'] ? 1 : 9;
+  for (let point = stride, hasFailed = true; hasFailed; point += stride) {
     countdown = point;
     chat = new Chat();
     chat.during = { 1: () => chat.say('a', 'b'), 2: () => chat.say('c') };
