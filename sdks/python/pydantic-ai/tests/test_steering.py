@@ -4,6 +4,7 @@ Method: tools send the messages, a scripted model checks the pairing of calls an
 """
 
 import asyncio
+import os
 import uuid
 from contextlib import asynccontextmanager
 
@@ -206,6 +207,25 @@ async def test_deleted_conversation_stays_without_its_messages(client):
     assert await chat.state() == ["next", "Done."]
 
 
+async def test_rewound_conversation_stays_without_its_later_messages(client):
+    chat = Chat(client, "@fail now")
+    async with chat.served():
+        await chat.turn("first")
+        mark = await client.put(chat.namespace, {"id": "mark", "body": 1})
+        await chat.turn("@look")
+        await client.namespace(chat.namespace).rewind(at_seq=mark.commit_seq)
+        await chat.turn("next")
+    assert await chat.state() == ["first", "Done.", "next", "Done."]
+
+
+async def test_step_without_messages_stores_no_take(client):
+    chat = Chat(client)
+    async with chat.served():
+        await chat.turn("@look @refund")
+    results = await client.namespace(chat.namespace).query({"prefix": "runs/result/"}).all()
+    assert results and not [one for one in results if one.body.get("kind") == "messages"]
+
+
 @pytest.mark.parametrize(("prompt", "message", "kept"), [("poison", "two", ["two"]), ("one", "poison", [])])
 async def test_rejected_request_fails_only_its_run(client, prompt, message, kept):
     chat = Chat(client)
@@ -229,7 +249,8 @@ async def test_kill_after_any_request_stores_each_message_once(client, prompt):
         assert (chat.requests[-1], world.outcome.state) == (expected, [*expected, "Done."]), at
         return world.is_disturbed
 
-    at = 1
-    while all(await asyncio.gather(*(check(at + more) for more in range(4)))):
-        at += 4
+    stride = 1 if os.environ.get("ALL_STEPS") else 5
+    at = stride
+    while all(await asyncio.gather(*(check(at + more * stride) for more in range(2)))):
+        at += 2 * stride
     assert at > 8

@@ -22,6 +22,9 @@ export type Progress = Extract<TextStreamPart<ToolSet>, { type: 'tool-result' }>
 
 const MAX_RESULT_CHARACTERS = 32 * 2 ** 20;
 
+/** The name under which the model's response is stored. */
+export const responseOf = (round: number, step: number): string => `model/${round}/${step}`;
+
 export class Recorder {
   /** Whether a tool has started since the last request to the model. */
   hasStartedTools = false;
@@ -62,7 +65,7 @@ export class Recorder {
     const provider = globalThis.AI_SDK_DEFAULT_PROVIDER ?? gateway;
     return wrapLanguageModel({
       model: typeof given === 'string' ? provider.languageModel(given) : given,
-      middleware: { wrapStream: ({ doStream }) => this.stream(`model/${this.round}/${step}`, doStream) },
+      middleware: { wrapStream: ({ doStream }) => this.stream(responseOf(this.round, step), doStream) },
     });
   }
 

@@ -75,6 +75,7 @@ export class Round {
   private readonly before: readonly UIMessageChunk[];
   /** The recorder repeats the steps that the output already has. */
   private knownBoundaries: number;
+  private readonly knownSteps: number;
   /** Whether the output ends with a message for the next step. The results of approved tools precede it. */
   private endsWithMark: boolean;
   private readonly number: number;
@@ -99,7 +100,9 @@ export class Round {
           chunks.findLastIndex(({ type }) => type === 'start'),
         )
       : chunks;
-    this.knownBoundaries = chunks.slice(this.before.length).filter(isBoundary).length;
+    const known = chunks.slice(this.before.length);
+    this.knownBoundaries = known.filter(isBoundary).length;
+    this.knownSteps = known.filter(({ type }) => type === 'start-step').length;
     this.endsWithMark = joinedIn(chunks.at(-1)) !== undefined;
     this.number = roundsIn(this.before);
     this.timeouts = new Timeouts(work.root);
@@ -238,7 +241,8 @@ export class Round {
     const { steering } = this;
     if (!steering || this.signal.aborted) return [];
     try {
-      const joined = await this.work.hold(() => steering.before(this.number, step, responses));
+      const next = { round: this.number, step, responses, isInOutput: step < this.knownSteps };
+      const joined = await this.work.hold(() => steering.before(next));
       return joined.length > 0 ? await this.forModel(joined.map(({ message }) => message)) : [];
     } catch (error) {
       this.recorder.fail(error);

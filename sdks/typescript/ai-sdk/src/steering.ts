@@ -4,7 +4,19 @@ import type { ModelMessage, UIMessageChunk } from 'ai';
 import { chunksOf } from './chunks.js';
 import { type Joined, joinedIn, joinedOf, markOf } from './joined.js';
 import type { Question } from './questions.js';
+import { responseOf } from './recorder.js';
 import type { ChatInput } from './turns.js';
+
+interface NextStep {
+  readonly round: number;
+  readonly step: number;
+  /** The responses of the round so far. */
+  readonly responses: readonly ModelMessage[];
+  /** An earlier attempt has emitted its start, so no message can precede it any more. */
+  readonly isInOutput: boolean;
+}
+
+const takeOf = (round: number, step: number): string => `messages/${round}/${step}`;
 
 export class Steering {
   /** The messages that this attempt has taken or replayed. */
@@ -20,10 +32,10 @@ export class Steering {
     private readonly storeTurns: () => Promise<unknown>,
   ) {}
 
-  /** Returns the messages that the model gets first in a step. `responses` are those of the round so far. */
-  before(round: number, step: number, responses: readonly ModelMessage[]): Promise<Joined[]> {
-    const name = `${round}/${step}`;
-    const messages = this.steps.get(name) ?? this.take(round, step, responses);
+  /** Returns the messages that the model gets first in a step. */
+  before(next: NextStep): Promise<Joined[]> {
+    const name = `${next.round}/${next.step}`;
+    const messages = this.steps.get(name) ?? this.take(next);
     this.steps.set(name, messages);
     return messages;
   }
@@ -59,19 +71,27 @@ export class Steering {
     return chunks;
   }
 
-  private async take(round: number, step: number, responses: readonly ModelMessage[]): Promise<Joined[]> {
+  private async take(next: NextStep): Promise<Joined[]> {
+    const { round, step, responses } = next;
     const { run } = this;
     // The attempt calls no model any more.
     if (run.isEnding) return [];
     // A retry can begin with an open approval, even before its first round.
     const followsWait = step === 0 && (round > 0 || run.input.keptSteps !== undefined);
     const declining = followsWait && this.declines ? await this.declinedBefore(round) : [];
-    const received = hasOpenCall(responses)
-      ? []
-      : await run.receive(`messages/${round}/${step}`, { timeoutSeconds: 0 });
+    const mayTake = !hasOpenCall(responses) && (await this.mayHaveMessages(next));
+    const received = mayTake ? await run.receive(takeOf(round, step), { timeoutSeconds: 0 }) : [];
     const messages = [...declining, ...received.map(joinedOf)];
     this.taken.push(...messages);
     return messages;
+  }
+
+  /** A step without messages stores no take. In a replay, its output or its response shows that it had none. */
+  private async mayHaveMessages({ round, step, isInOutput }: NextStep): Promise<boolean> {
+    const stored = this.run.unreachedSteps;
+    if (stored.includes(takeOf(round, step))) return true;
+    if (isInOutput || stored.includes(responseOf(round, step))) return false;
+    return (await this.run.hasQueuedRuns()) && !this.run.isEnding;
   }
 
   /** A replay that continues within a round skips the wait before it, so the messages of that wait are stored again. */

@@ -52,7 +52,8 @@ class Steering:
                 break
             limit *= 4
         since = max(complete.values(), default="")
-        taken = (one for one in runs if one.taken_by and one.taken_by not in complete)
+        # A rewind gives an error to the messages whose takes it has undone.
+        taken = (one for one in runs if one.taken_by and one.taken_by not in complete and not one.error)
         return [one for one in taken if one.topic is None and one.updated_at >= since]
 
     async def recover(self, unsettled: Sequence[Run], history: Sequence[ai.ModelMessage]) -> None:
@@ -70,7 +71,7 @@ class Steering:
         if has_prompt and self._inherited:
             node.request = _before_prompt(node.request, self._drain(self._inherited))
             self.has_inherited = True
-        if not self._run.is_ending:
+        if await self._run.has_queued_runs() and not self._run.is_ending:
             # A replay of an empty take would miss the messages that have arrived since.
             self._note(await self._run.receive(f"run_agent/messages/{uuid.uuid4().hex}", timeout_seconds=0))
         if request := self.waiting_request(ctx.run_id):

@@ -220,6 +220,13 @@ export interface WorkerRunContext<Input = unknown> extends RunContext<Input> {
     options?: ReceiveOptions,
   ) => Promise<RunMessage<Message>[]>;
   /**
+   * For frameworks: if it returns false, no message was queued at its call, so `receive` would take none. It needs no commit,
+   * and stores nothing, so a replay can get another result.
+   */
+  readonly hasQueuedRuns: () => Promise<boolean>;
+  /** The names of the effects, children and takes of messages that earlier attempts have stored, and this one has not called yet. */
+  readonly unreachedSteps: readonly string[];
+  /**
    * Returns the present time: that of the node if it has a test clock, and otherwise that of this machine. A replay gets a
    * later time, so call it within `once` if the next steps depend on it.
    */

@@ -150,7 +150,7 @@ export class Steering {
 
   private async take(): Promise<void> {
     const { run } = this;
-    if (run.isEnding) return;
+    if (!(await run.hasQueuedRuns()) || run.isEnding) return;
     // An attempt skips the steps behind its checkpoint, so it must not replay their takes.
     this.messages.take(
       await run.receive(`steering ${run.lease.token}.${this.takes++}`, { timeoutSeconds: 0 }),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from collections.abc import Callable, Coroutine, Generator, Mapping, Sequence
 from contextlib import AbstractContextManager
@@ -193,6 +194,13 @@ class _Context:
         seconds = seconds_from_now("timeout_seconds", timeout_seconds)
         return lambda is_async: self._attempt.inbox.receive(is_async, name, topic, seconds)
 
+    async def _has_queued_runs(self, is_async: bool) -> bool:
+        attempt = self._attempt
+        loop = attempt.parts.loop
+        reading = attempt.routes.has_queued_runs(attempt.claimed.run)
+        # A plain function of an ``AsyncClient`` runs in another thread.
+        return asyncio.run_coroutine_threadsafe(reading, loop).result() if loop and not is_async else await reading
+
     def _call_many(self, inputs: Mapping[str, Any], options: ChildOptions) -> _Work:
         fields = {"type": "child", **child_fields(options)}
         starts = [{**fields, "name": checked_name("name of a child", name), "input": inputs[name]} for name in inputs]
@@ -371,6 +379,14 @@ class AsyncRunContext(_Context):
         return cast(_Result, self._start(self._receive(name, topic, timeout_seconds), f"receive({name!r})"))
 
     @coroutine_function
+    def has_queued_runs(self) -> Coroutine[Any, Any, bool]:
+        """For frameworks: if it returns false, no message was queued at its call, so ``receive`` would take none.
+
+        It needs no commit, and stores nothing, so a replay can get another result.
+        """
+        return cast(_Result, self._start(self._has_queued_runs, "has_queued_runs()"))
+
+    @coroutine_function
     def call(self, name: str, input: Any = None, **options: Unpack[ChildOptions]) -> _Result:
         """Sends a child run, once for each name, and waits like ``ask``.
 
@@ -449,6 +465,10 @@ class RunContext(_Context):
     ) -> list[RunMessage]:
         """Like ``AsyncRunContext.receive``."""
         return [*complete(self._receive(name, topic, timeout_seconds)(False))]
+
+    def has_queued_runs(self) -> bool:
+        """Like ``AsyncRunContext.has_queued_runs``."""
+        return complete(self._has_queued_runs(False))
 
     def call(self, name: str, input: Any = None, **options: Unpack[ChildOptions]) -> Any:
         """Like ``AsyncRunContext.call``."""

@@ -148,7 +148,7 @@ class Steering:
 
     async def _take(self) -> None:
         run: Any = self._thread.run
-        if not run.is_ending:
+        if await result(run.has_queued_runs()) and not run.is_ending:
             # An attempt skips the steps behind its checkpoint, so it must not replay their takes.
             name = f"steering {run.lease.token}.{next(self._take_numbers)}"
             self._messages.take(await result(run.receive(name, timeout_seconds=0)))

@@ -183,6 +183,9 @@ export class Attempt {
         output.missing.dismiss();
         return journal.isReplaying;
       },
+      get unreachedSteps(): readonly string[] {
+        return journal.unreachedEffects;
+      },
       get output(): readonly OutputEvent[] {
         return validOutput(output.log.all);
       },
@@ -211,6 +214,7 @@ export class Attempt {
           waits.call(id, name, input ?? null, options),
         ) as Promise<never>,
       receive: (name, options) => this.receiveMessages(name, options) as Promise<never>,
+      hasQueuedRuns: () => this.worker.outbox.routes.hasQueuedRuns(claimed.run),
       spawn: (branch) => this.spawn(branch),
       race: (branches) =>
         races.admitBranch((inBranch) =>

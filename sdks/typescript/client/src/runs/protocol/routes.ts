@@ -503,6 +503,14 @@ export class RunRoutes {
     return this.limited(() => this.object('GET', path, undefined, { headers: PREFER_PACKED }));
   }
 
+  /** Also true if the queue can't be read, because a take works without that, and reports its own errors. */
+  async hasQueuedRuns({ id, thread }: Pick<Run, 'id' | 'thread'>): Promise<boolean> {
+    const read = (): Promise<{ readonly body: unknown }> =>
+      this.ns.get(`runs/queue/${thread}`, { consistency: 'linearizable' });
+    const queue = await this.limited(read).catch(() => undefined);
+    return !queue || (queue.body as { readonly runs: readonly string[] }).runs.some((other) => other !== id);
+  }
+
   /** `reports` are JSON texts. */
   async report(reports: readonly string[]): Promise<readonly Reported[]> {
     const body = `{"reports":[${reports.join(',')}]}`;

@@ -18,7 +18,14 @@ from ..._concurrency.waits import Wait
 from ..._retries.attempts import backoff, is_transient
 from ..._trace import trace_headers
 from ..._transport import AsyncTransport, Transport
-from ...errors import ConfigurationError, ConnectionError, ProtocolError, UnknownRouteError, WaitTimeoutError
+from ...errors import (
+    AgentStateError,
+    ConfigurationError,
+    ConnectionError,
+    ProtocolError,
+    UnknownRouteError,
+    WaitTimeoutError,
+)
 from ...lease import AsyncLease, Lease, claimed_lease, lease_time
 from ...models import LeaseRecord
 from ...options import Fence, Retry
@@ -277,6 +284,14 @@ class Routes:
         response = await self._send(Request("GET", path, {"prefer": _PACKED_OUTPUT}))
         page: Mapping[str, Any] = _parsed(response.content, dict)
         return page
+
+    async def has_queued_runs(self, run: Run) -> bool:
+        """Also true if the queue can't be read, because a take works without that, and reports its own errors."""
+        try:
+            queue = await result_of(self.ns.get(f"runs/queue/{run.thread}", consistency="linearizable"))
+        except AgentStateError:
+            return True
+        return bool(queue.body["runs"] != [run.id])
 
     async def report(self, reports: Sequence[bytes]) -> Sequence[dict[str, Any]]:
         """Returns the result of each report: the status 200, or an error."""
