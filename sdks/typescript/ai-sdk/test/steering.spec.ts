@@ -299,11 +299,32 @@ function killedWorker(
   };
 }
 
+/** The model streams the word `two` in the deltas `t` and `wo `. */
+async function untilSecondStep(app: Application, id: string): Promise<void> {
+  for await (const { data } of app.runs.events(id)) if (JSON.stringify(data).includes('"wo "')) return;
+}
+
+it('replays a run whose takes found only an ordinary run in the queue', async () => {
+  const app = start();
+  const first = await send(app, 'One @look | two ... three', 'first');
+  const message = { id: 'next', role: 'user' as const, parts: [{ type: 'text' as const, text: 'Left' }] };
+  const next = await app.runs.send('chat', { message });
+  const worker = killedWorker(app, true, Infinity);
+  await untilSecondStep(app, first);
+  await worker.end();
+  app.open();
+  const successor = killedWorker(app, true, Infinity);
+  await app.runs.wait(next.id);
+  expect(await app.runs.get(first)).toMatchObject({ status: 'done' });
+  expect(app.modelCalls).toEqual(['One @look', 'two ... three', 'two ... three', 'Left']);
+  await successor.end();
+});
+
 it('takes no message for a step that an earlier attempt has begun without one', async () => {
   const app = start();
   const worker = killedWorker(app, true, Infinity);
   const first = await send(app, 'One @look | two ... three', 'first');
-  for await (const { data } of app.runs.events(first)) if (JSON.stringify(data).includes('two')) break;
+  await untilSecondStep(app, first);
   const results = await client.namespace(app.namespace).query({ prefix: 'runs/result/' }).all();
   expect(JSON.stringify(results)).toContain('model/0/0');
   expect(JSON.stringify(results)).not.toContain('messages/0/');
