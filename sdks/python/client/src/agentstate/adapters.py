@@ -30,6 +30,7 @@ from .client import Client
 from .errors import ApiError, ConfigurationError, StorageFullError, UnknownRouteError
 from .models import Deletion, Filter
 from .options import Fence
+from .runs._attempt.calls.ledger import StepLedger
 from .runs._attempt.calls.tries import checked_policy
 from .runs._fallbacks.default_executor import exempt_waiting_threads
 from .runs._run import Run
@@ -42,6 +43,7 @@ __all__ = [
     "ScopedStore",
     "Section",
     "SectionTimeoutError",
+    "StepLedger",
     "Threads",
     "Turn",
     "TurnSaver",

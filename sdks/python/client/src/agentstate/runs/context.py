@@ -18,6 +18,7 @@ from ..errors import ConfigurationError, RunInterrupted
 from ..lease import AsyncLease, Lease
 from ..options import ChildOptions, Fence, StepRetry
 from ._attempt.attempt import Attempt
+from ._attempt.calls.ledger import StepLedger, in_ledger
 from ._attempt.calls.race import Competitor, race
 from ._attempt.calls.spawn import spawn
 from ._attempt.calls.step import Step
@@ -45,6 +46,7 @@ class _Context:
     def __init__(self, attempt: Attempt) -> None:
         run = attempt.claimed.run
         self._attempt = attempt
+        self._ledger: StepLedger | None = None
         self.id: str = run.id
         """The id of the run."""
         self.first_id: str = attempt.claimed.fields.get("first_id") or run.id
@@ -151,12 +153,16 @@ class _Context:
         self,
         task_of: Callable[[], RunTask | None] | None = None,
         around_wait: Callable[[], AbstractContextManager[object]] | None = None,
+        ledger: StepLedger | None = None,
     ) -> None:
         """For frameworks: sets their hook. Call it at the start of the handler. Both run in the context of the caller.
 
         ``task_of`` returns the task that calls ``once``, ``ask``, ``sleep``, ``call`` or ``receive``. A replay keeps
         the order of calls within each task. ``around_wait`` returns a context manager that surrounds one wait.
+
+        With a ``ledger``, effects and questions belong to the framework's current step instead of the run.
         """
+        self._ledger = ledger or self._ledger
         callers = self._attempt.callers
         callers.task_of = task_of or callers.task_of
         callers.around_wait = around_wait or callers.around_wait
@@ -170,13 +176,21 @@ class _Context:
         return attempt.driver.until_interrupted if not item and attempt.driver.is_closed else _nothing
 
     def _once(self, step: Step) -> _Work:
-        return lambda is_async: self._attempt.effects.once(is_async, step)
+        effect = in_ledger(step, self._ledger) if self._ledger else step
+        return lambda is_async: self._attempt.effects.once(is_async, effect)
 
     def _ask_many(self, questions: Mapping[str, Any], timeout_seconds: _Duration | None, suspend: bool) -> _Work:
         limit = {"timeout_seconds": seconds_from_now("timeout_seconds", timeout_seconds)}
         asked = [{"id": checked_name("id of a question", id), "data": data, **limit} for id, data in questions.items()]
         captured = self._attempt.captured(asked)
+        if ledger := self._ledger:
+            return lambda is_async: self._ask_ledger(ledger, captured)
         return lambda is_async: self._attempt.waits.ask(is_async, captured, suspend)
+
+    async def _ask_ledger(self, ledger: StepLedger, asked: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+        answers = {answer.id: answer for answer in ledger.answers_to(asked)}
+        self._attempt.waits.returned.update(answers)
+        return {id: answer.value for id, answer in answers.items()}
 
     def _ask(self, id: str, data: Any, timeout_seconds: _Duration | None, suspend: bool) -> _Work:
         return _only(self._ask_many({checked_name("id of a question", id): data}, timeout_seconds, suspend), id)

@@ -210,7 +210,7 @@ class Effects:
         if any(effect.name == name for effect in effects):
             problem = f"once({name!r}) is called within its own function"
             raise parts.driver.fail(RunFailed(f"{problem}; give each effect its own name"))
-        key = digest_of(f"{parts.claimed.once_key}/{name}")
+        key = step.key or digest_of(f"{parts.claimed.once_key}/{name}")
         number = self._next_number(name, effects[-1].path if effects else "", task)
         event = parts.callers.event(is_async, task, "once", name, place_of("once", name))
         event.error_place = place_of("error", name, number)
@@ -313,7 +313,7 @@ class Effects:
             hints = {**self._hints_of(call.effect), **overtaking(), **call.hints}
         if paths := [*paths_of_bytes(value)]:
             hints["bytes"] = paths
-        await self._store(is_async, {"name": step.name, "value": value, **({"replay": hints} if hints else {})})
+        await self._store(is_async, step, {"name": step.name, "value": value, **({"replay": hints} if hints else {})})
         with parts.lock:
             self.has_late_result |= call.effect.may_finish_late
             parts.journal.note_news()
@@ -338,7 +338,7 @@ class Effects:
         await parts.reports.stored(is_async, *saving)
         if not step.repeat:
             hints = {"replay": call.hints} if "version" in call.hints else {}
-            await self._store(is_async, {"name": step.name, **hints})
+            await self._store(is_async, step, {"name": step.name, **hints})
         try:
             await parts.driver.confirm_lease(is_async)
             parts.driver.raise_if_interrupted()
@@ -405,8 +405,10 @@ class Effects:
         replay = {**hints, "task": call.task.id} if call.task else hints
         return {"name": call.step.name, "call": call.number, "value": value, "replay": replay}
 
-    async def _store(self, is_async: bool, result: Result) -> None:
+    async def _store(self, is_async: bool, step: Step, result: Result) -> None:
         """The handler gets the value as a later attempt will."""
+        if step.record:
+            await step.record(is_async, result)
         reports = self._parts.reports
         await reports.stored(is_async, reports.result(content := json_of(result)))
         with self._parts.lock:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -26,6 +26,10 @@ class Step:
     thread: bool | None
     retry: StepRetry | None
     is_checkpoint: bool = False
+    key: str | None = None
+    """Replaces the idempotency key that follows from the run and the name."""
+    record: Callable[[bool, Mapping[str, Any]], Awaitable[None]] | None = None
+    """Takes ``is_async``, and stores the mark or the result in a ledger."""
     may_have_wrong_thread: bool = False
     """The function has raised an error that the default choice of its thread may have caused."""
     _is_cancelled: bool = False
