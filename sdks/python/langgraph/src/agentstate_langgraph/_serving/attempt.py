@@ -7,27 +7,20 @@ import logging
 from collections.abc import Mapping, Set
 from typing import Any, Literal
 
-from agentstate import AsyncRunContext, RunContext, RunFailed, RunInterrupted
-from agentstate.adapters import Section, exempt_waiting_threads
+from agentstate import AsyncRunContext, RunContext, RunFailed
 from langgraph.channels import UntrackedValue
-from langgraph.errors import EmptyInputError, GraphDrained, GraphRecursionError, InvalidUpdateError
 from langgraph.types import Command, Interrupt
 
 from .._connection import result
 from .._json import plain
 from .._readable_fields import texts_of
-from ..saver import AgentStateSaver
-from ..store import AgentStateStore
-from .checkpoints import RunCheckpoints
 from .closing import close_turn, messages_in
 from .early_questions import EarlyQuestions
+from .execution import Execution
 from .output import Output
 from .position import Position, is_edit, own_position, position_of
-from .steering import Steering
 from .steps import RUN, Steps
-from .tasks import STORED_GRAPHS, CallSections
-from .tenants import injected, separate_caches, tenant_config
-from .thread import Thread, UnreadableState
+from .thread import UnreadableState
 
 _LOG = logging.getLogger("agentstate")
 _LOST_THREAD = "the checkpoints of this run have expired or were deleted; starting over would repeat its finished steps"
@@ -39,27 +32,14 @@ class Attempt:
     def __init__(
         self, graph: Any, run: RunContext | AsyncRunContext, modes: Set[str], steering: bool | Literal["decline"]
     ) -> None:
-        saver: AgentStateSaver = injected(graph.checkpointer, run)
-        if (namespace := saver._connection.namespace.name) != run.namespace:
-            problem = f"the checkpointer uses the namespace {namespace!r}"
-            problem += f"; use {run.pattern or run.namespace!r}, as the runs"
-            raise RunFailed(problem) if run.pattern else ValueError(problem)
-        # This checks the store before the graph starts, because a tool would pass the error to the model.
-        store = injected(graph.store, run) if isinstance(graph.store, AgentStateStore) else graph.store
-        if tenant_config(run):
-            separate_caches()
         self._run = run
         self._modes = modes
         self._steps = Steps(run)
         self._output = Output(run, self._steps)
-        saver = saver.fenced_by(run.thread, run.lease)
-        saver._checkpoints = self._checkpoints = RunCheckpoints(saver._checkpoints, run.lease.token, self._output.flush)
-        saver._observer = self._steps
-        self._graph = graph.copy({"checkpointer": saver, "store": store})
-        self._thread = Thread(self._graph, run)
-        self._steering = None
-        if steering and run.can_receive:
-            self._steering = Steering(self._thread, self._steps, declines=steering == "decline")
+        self._execution = Execution(graph, run, self._steps, self._output.flush, steering, run.lease.token)
+        self._graph = self._execution.graph
+        self._thread = self._execution.thread
+        self._steering = self._execution.steering
         # A message has the same effect whether it is taken or becomes a run.
         is_text = steering and isinstance(run.input, str)
         self._input = {"messages": [{"role": "user", "content": run.input}]} if is_text else run.input
@@ -67,11 +47,7 @@ class Attempt:
     async def advance(self, config: Any, context: Any) -> Any:
         run = self._run
         config, context = [await result(one(run)) if callable(one) else one for one in (config, context)]
-        if isinstance(run, AsyncRunContext):
-            exempt_waiting_threads()
-        STORED_GRAPHS.set(self._checkpoints.graphs)
-        # A stopped worker waits for this block, which `Steps` ends after the next stored step.
-        with Section.of_attempt() as section:
+        with self._execution.section() as section:
             self._early_questions = EarlyQuestions(self._thread, section)
             self._steps.on_interrupts = self._early_questions.add
             try:
@@ -91,8 +67,7 @@ class Attempt:
             await self._steering.resume(position)
         # For LangGraph, `None` continues the previous run.
         input = position.command() if position else {} if self._input is None else self._input
-        self._steps.begin(position.first_step() if position else None)
-        self._checkpoints.begin(is_resumed=bool(position), may_hold_input=_starts_with_fixed_nodes(self._graph))
+        self._execution.begin(position, has_input=not position)
         values = await self._turn(input, config, context, position.fork if position else {})
         while self._steering and (input := await self._steering.next_turn()):
             await self._output.begin(set())
@@ -148,51 +123,31 @@ class Attempt:
         self, input: Any, given: Mapping[str, Any], context: Any, fork: Mapping[str, Any]
     ) -> tuple[list[Interrupt] | None, Any]:
         """Runs the graph. Returns its interrupts, or ``None`` if it has paused for messages, and its output."""
-        run, modes = self._run, self._modes
-        config = {
-            **given,
-            "configurable": {**given.get("configurable", {}), "thread_id": run.thread, **fork, **tenant_config(run)},
-            "metadata": {**given.get("metadata", {}), RUN: run.key},
-        }
-        chunks = self._thread.call(
-            self._graph.with_config(callbacks=[self._output, CallSections()]),
-            "stream",
+        modes = self._modes
+        interrupts: dict[str, Interrupt] = {}
+        values: Any = None
+
+        def take(path: tuple[str, ...], mode: str, chunk: Any) -> None:
+            nonlocal values
+            if mode in modes:
+                self._output.emit_chunk("|".join(path), mode, chunk)
+            if not path and mode == "values":
+                values = chunk
+            elif not path and mode == "updates":
+                interrupts.update({one.id: one for one in chunk.get("__interrupt__", ())})
+
+        has_ended = await self._execution.stream(
             input,
-            config,
+            given,
+            fork,
+            self._output,
+            take,
             context=context,
             stream_mode=[*{"updates", "values", *modes}],
             subgraphs=bool(modes),
             output_keys=self._graph.output_channels,
-            durability="sync",
-            control=self._steps.control,
         )
-        interrupts: dict[str, Interrupt] = {}
-        values: Any = None
-        try:
-            while found := await self._thread.next_of(chunks):
-                path, (mode, chunk) = found[0] if modes else (), found[-2:]
-                if mode in modes:
-                    self._output.emit_chunk("|".join(path), mode, chunk)
-                if not path and mode == "values":
-                    values = chunk
-                elif not path and mode == "updates":
-                    interrupts.update({one.id: one for one in chunk.get("__interrupt__", ())})
-        except GraphDrained:
-            self._steps.raise_if_exhausted()
-            if self._steps.end_pause():
-                return None, values
-            raise RunInterrupted(f"run {run.id!r} continues from its last step") from None
-        except (GraphRecursionError, InvalidUpdateError, EmptyInputError) as error:
-            raise RunFailed(f"{type(error).__name__}: {error}") from error
-        except Exception:
-            await self._checkpoints.store_input()
-            # If a reducer or a schema refuses the stored writes, each attempt would fail on them.
-            await self._thread.state()
-            raise
-        finally:
-            await result(self._thread.call(chunks, "close"))
-        await self._checkpoints.store_input()
-        return list(interrupts.values()), values
+        return list(interrupts.values()) if has_ended else None, values
 
     async def _ask(self, interrupts: list[Interrupt], position: Position) -> Command[Any] | None:
         """Returns the command that resumes the graph, or ``None`` if a message has declined the interrupts.
@@ -231,9 +186,3 @@ class Attempt:
         if state.tasks and self._thread.is_own(state.metadata):
             unfinished = await (await position_of(self._thread, state)).unfinished()
             await close_turn(self._thread, state, said=[event for event in output if event.step in unfinished])
-
-
-def _starts_with_fixed_nodes(graph: Any) -> bool:
-    """A conditional edge from the start runs the application's code, which may emit or have effects."""
-    branches = getattr(getattr(graph, "builder", None), "branches", None)
-    return branches is not None and not branches.get("__start__")

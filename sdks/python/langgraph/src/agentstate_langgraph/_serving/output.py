@@ -2,35 +2,23 @@
 
 import asyncio
 import threading
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Iterable, Sequence, Set
 from functools import partial
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from agentstate import AsyncRunContext, RunContext, RunEvent, RunInterrupted
-from langchain_core.callbacks import BaseCallbackHandler
+from agentstate import AsyncRunContext, RunContext, RunEvent
 from langchain_core.outputs import LLMResult
 from langchain_core.runnables import ensure_config
-from langgraph.errors import GraphDrained
 
 from .._connection import T, result
 from .._json import plain
+from .execution import AttemptCallbacks
 from .steps import Steps
+from .tasks import is_task, step_of
 
 # The other modes describe the state of one graph, and a chunk doesn't name its graph.
 _MODES_OF_SUBGRAPHS = ("custom", "messages", "tools")
-
-
-def _step_of(metadata: Mapping[str, Any] | None) -> str | None:
-    """Names the current task by the number of its step, and its path through the subgraphs."""
-    path = metadata and metadata.get("langgraph_checkpoint_ns")
-    return f"{metadata['langgraph_step']} {path}" if metadata and path else None
-
-
-class _Suspension(RunInterrupted, GraphDrained):
-    """LangGraph neither stores nor retries this error, and calls no error handler."""
-
-    reason = "the attempt has ended"
 
 
 class _Call(NamedTuple):
@@ -38,11 +26,8 @@ class _Call(NamedTuple):
     tokens: list[str]
 
 
-class Output(BaseCallbackHandler):
+class Output(AttemptCallbacks):
     """Unlike the stream of a graph, callbacks receive all tokens of a task before it ends."""
-
-    run_inline = True
-    raise_error = True
 
     def __init__(self, run: RunContext | AsyncRunContext, steps: Steps) -> None:
         self._run = run
@@ -62,7 +47,7 @@ class Output(BaseCallbackHandler):
         """Voids the output of the steps that the next call of the graph repeats."""
         self._started.clear()
         kept = [event for event in self._run.output if event.step not in unfinished]
-        await result(self._run.resume(kept, lambda: _step_of(ensure_config().get("metadata"))))
+        await result(self._run.resume(kept, lambda: step_of(ensure_config().get("metadata"))))
 
     async def flush(self) -> None:
         await self._restart()
@@ -70,7 +55,7 @@ class Output(BaseCallbackHandler):
 
     def emit_chunk(self, graph_path: str, mode: str, chunk: Any) -> None:
         if mode == "messages":
-            step = _step_of(chunk[1])
+            step = step_of(chunk[1])
         elif mode in _MODES_OF_SUBGRAPHS:
             step = self._only_task_of(graph_path)
         elif not graph_path:
@@ -85,7 +70,7 @@ class Output(BaseCallbackHandler):
         return {node for node, _, task in names if task in tasks}
 
     def on_chain_start(self, *_: Any, tags: Sequence[str] | None = None, metadata: Any = None, **__: Any) -> None:
-        if not _is_task(tags) or not (step := _step_of(metadata)):
+        if not is_task(tags) or not (step := step_of(metadata)):
             return
         if step in self._started:
             # A retry policy runs the task again, with all its subgraphs and subtasks.
@@ -94,11 +79,6 @@ class Output(BaseCallbackHandler):
                 self._discard(place for place, event in _numbered(self._run.output) if path in (event.step or ""))
         self._started[step] = None
 
-    def on_chain_error(self, error: BaseException, *, tags: Sequence[str] | None = None, **_: Any) -> None:
-        # Not earlier, so that it passes the `except Exception` of a tool. A callback that raises would log a warning.
-        if type(error) is RunInterrupted and _is_task(tags):
-            error.__class__ = _Suspension
-
     def tap_output_iter(self, run_id: UUID, output: T) -> T:
         """With both tap methods, models stream. The stream mode "messages" does that too, but handles each token."""
         return output
@@ -106,7 +86,7 @@ class Output(BaseCallbackHandler):
     tap_output_aiter = tap_output_iter
 
     def on_chat_model_start(self, *_: Any, run_id: UUID, **fields: Any) -> None:
-        if step := _step_of(fields.get("metadata")):
+        if step := step_of(fields.get("metadata")):
             self._with_model_calls.add(step)
         if "nostream" not in (fields.get("tags") or ()):
             self._calls[run_id] = _Call(step, [])
@@ -163,10 +143,6 @@ class Output(BaseCallbackHandler):
                 void, self._void = self._void, set()
                 kept = [event for place, event in _numbered(self._run.output) if place not in void]
                 await result(self._run.resume(kept))
-
-
-def _is_task(tags: Sequence[str] | None) -> bool:
-    return any(tag.startswith("graph:step:") for tag in tags or ())
 
 
 def _numbered(output: Iterable[RunEvent]) -> list[tuple[tuple[str | None, int], RunEvent]]:

@@ -102,9 +102,9 @@ class Position:
     async def unfinished(self) -> set[str]:
         """Returns the steps of the run's output that run again, because they have no stored result."""
         steps = {event.step for event in self._thread.run.output}
-        return {step for step in steps if step and await self._is_unfinished(step)}
+        return {step for step in steps if step and await self.is_unfinished(step)}
 
-    async def _is_unfinished(self, step: str) -> bool:
+    async def is_unfinished(self, step: str) -> bool:
         number, _, path = step.partition(" ")
         parent, _, task = path.rpartition("|")
         if not path:

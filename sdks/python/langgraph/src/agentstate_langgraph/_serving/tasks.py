@@ -1,7 +1,7 @@
 """Gives each task, tool call and model call of a graph its own section, and names the units of a replay."""
 
 import asyncio
-from collections.abc import Container
+from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
 from typing import Any
@@ -35,6 +35,17 @@ def begin_task(task: PregelExecutableTask) -> Section:
     else:
         is_stored = task.config["configurable"]["checkpoint_ns"].rpartition("|")[0] in STORED_GRAPHS.get()
     return _StoredTask(RunTask(task.id)) if is_stored else _Task()
+
+
+def is_task(tags: Sequence[str] | None) -> bool:
+    """Whether the tags of a callback are those of a node, and not of a runnable inside it."""
+    return any(tag.startswith("graph:step:") for tag in tags or ())
+
+
+def step_of(metadata: Mapping[str, Any] | None) -> str | None:
+    """Names the current task by the number of its step, and its path through the subgraphs."""
+    path = metadata and metadata.get("langgraph_checkpoint_ns")
+    return f"{metadata['langgraph_step']} {path}" if metadata and path else None
 
 
 class CallSections(BaseCallbackHandler):
