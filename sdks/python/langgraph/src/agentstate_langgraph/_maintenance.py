@@ -77,6 +77,22 @@ async def delete_checkpoints(objects: ThreadObjects, scope: Scope, checkpoint_id
     await _delete_unused_values(objects, scope, found)
 
 
+async def undo_commits(objects: ThreadObjects, thread_id: str, commits: range, keeps: Callable[[str], bool]) -> None:
+    """Deletes the checkpoints and writes that these commits have created. ``keeps`` takes the task id of writes."""
+    fields = ["thread_id", "checkpoint_ns", "checkpoint_id", "task_id", "stream"]
+    everything = await objects.connection.query({"prefix": f"{thread_prefix(thread_id)}c/", "fields": fields})
+    found = [one for one in everything if one.created_seq in commits]
+    checkpoints: dict[Scope, list[str]] = {}
+    for one in found:
+        if one.type == CHECKPOINT:
+            checkpoints.setdefault(scope_of(one.body), []).append(one.body["checkpoint_id"])
+    for scope, ids in checkpoints.items():
+        await delete_checkpoints(objects, scope, ids)
+    deleted = {one.id for one in found if one.type == CHECKPOINT}
+    writes = [one for one in found if one.type == WRITES and _checkpoint_of(one.id) not in deleted]
+    await _delete(objects, Scope(thread_id, ""), [one for one in writes if not keeps(one.body["task_id"])])
+
+
 async def keep_last(
     objects: ThreadObjects, scope: Scope, count: int, needed_by: Callable[[Scope, str], Awaitable[set[str]]]
 ) -> None:

@@ -1,0 +1,1 @@
+"""A LangGraph project: its ``langgraph.json``, and the code that this names."""
