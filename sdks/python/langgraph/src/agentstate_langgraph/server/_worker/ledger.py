@@ -52,6 +52,8 @@ class Ledger:
         self._run_id = run_id
         self._address: Mapping[str, Any] = {}
         """Names the checkpoint of the step."""
+        self._loaded_id: str | None = None
+        """The checkpoint whose step the run continues. A fork of it has the same step."""
         self._entries: dict[str, str] = {}
         self._timed_out = Counter[str]()
 
@@ -76,16 +78,16 @@ class Ledger:
                 if channel == _CHANNEL:
                     self._read(task_id, entry)
         self.receipts.sort(key=lambda receipt: receipt.number)
+        self._loaded_id = _id_of(state.config)
 
     def reach(self, checkpoint: Mapping[str, Any]) -> None:
         """Takes each chunk of the root graph's mode ``checkpoints``, which precedes the tasks of its step."""
         # The nodes of the step begin again, and each gets the timeouts of its questions again.
         self._timed_out.clear()
         id, parent = (_id_of(checkpoint[name]) for name in ("config", "parent_config"))
-        known = self._address.get("checkpoint_id")
-        if known and checkpoint["metadata"]["source"] == "fork" and parent == known:
+        if checkpoint["metadata"]["source"] == "fork" and parent and parent == self._loaded_id:
             self._address = address_of(checkpoint["config"]) or {}
-        elif id != known:
+        elif id != self._address.get("checkpoint_id"):
             self._begin(self._name_of_own(checkpoint["metadata"]), checkpoint["config"])
 
     def entry_of(self, key: str) -> str | None:
@@ -157,4 +159,4 @@ def _id_of(config: Mapping[str, Any] | None) -> str | None:
 
 
 def _is_unfinished(state: StateSnapshot) -> bool:
-    return any(task.result is None or task.interrupts or task.error for task in state.tasks)
+    return any(task.result is None for task in state.tasks)
