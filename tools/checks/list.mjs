@@ -122,6 +122,7 @@ export const CHECKS = [
   { name: 'containers', set: 'full', seconds: 370, command: 'timeout --kill-after=2m 20m bash deploy/test/compose.sh', needs: ['curl', 'git', 'openssl'] },
   { name: 'langgraph/matrix', set: 'full', seconds: 600, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'FULL_MATRIX=1').command} -t 'langgraph tests'`, isSuite: true, needs: ['postgres', 'python'] },
   { name: 'langgraph/page', set: 'all', seconds: 60, ...tests('tools/adapters/langgraph-page.e2e.ts'), needs: ['chromium', 'python'] },
+  { name: 'langgraph/server', set: 'all', seconds: 120, ...tests('tools/adapters/langgraph-server.e2e.ts'), needs: ['chromium', 'python'] },
   { name: 'served-agents', set: 'full', seconds: 900, isSuite: true, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'ALL_STEPS=1').command} -t '(ai-sdk|openai-agents|pydantic-ai) tests'`, needs: ['postgres', 'python'] },
   { name: 'installation/npm', set: 'all', seconds: 800, ...tests('tools/adapters/npm-installation.e2e.ts'), needs: ['chromium', 'git'] },
   { name: 'installation/next', set: 'all', seconds: 300, ...tests('tools/adapters/ai-sdk.e2e.ts'), needs: ['chromium', 'git'] },
