@@ -70,6 +70,16 @@ async def test_new_input_a_later_step_and_a_finished_step_get_new_keys(api, thre
     assert len(keys) == len({*keys}) == 4
 
 
+async def test_each_round_of_a_subgraph_has_its_own_effects_and_questions(api, thread, shop):
+    await start(api, thread, "pay", "ask", graph="nested", rounds=2)
+    await api.threads.update_state(thread, {"offer": "edited"})
+    assert asked(await api.runs.wait(thread, "nested", input=None)) == ["40"]
+    assert asked(await api.runs.wait(thread, "nested", command=YES)) == ["40"]
+    result = await api.runs.wait(thread, "nested", command={"resume": "no"})
+    first, second = shop.notes("payments")
+    assert (result["log"], first != second) == ([first, "yes", second, "no"], True)
+
+
 async def test_a_question_is_an_interrupt_and_is_asked_again_with_other_data(api, thread, shop):
     assert asked(await start(api, thread, "ask")) == ["40"]
     shown = await api.threads.get(thread)

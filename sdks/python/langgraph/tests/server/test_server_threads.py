@@ -33,7 +33,21 @@ async def test_threads_are_found_by_status_and_values(api, shop):
     await api.runs.create(threads["busy"], "script", input={"actions": ["gate"]})
     for status, id in threads.items():
         assert [(one["thread_id"], one["status"]) for one in await api.threads.search(status=status)] == [(id, status)]
+    assert (await api.threads.get(threads["error"]))["error"] == {"error": "ValueError", "message": "out of tea"}
     assert await api.threads.count(values={"actions": ["fail"]}) == 1
+
+
+async def test_a_factory_a_context_class_and_an_output_schema(api, thread):
+    context = {"room": "pantry", "cook": "ada"}
+    await api.runs.wait(thread, "furnished", input={}, context=context)
+    unbuildable = await new_thread(api, graph_id="furnished")
+    assert {one["thread_id"]: one["status"] for one in await api.threads.search()} == {
+        thread: "interrupted",
+        unbuildable: "error",
+    }
+    result = await api.runs.wait(thread, "furnished", command={"resume": "yes"}, config={"configurable": context})
+    [run, _] = await api.runs.list(thread)
+    assert result == await api.runs.join(thread, run["run_id"]) == {"offer": ["yes", "ada", "/wBh", None]}
 
 
 async def test_a_thread_can_begin_with_steps(api):
@@ -70,8 +84,8 @@ async def test_a_cron_without_a_thread_creates_one_for_each_run_until_its_end(ap
 
 
 async def test_a_cron_is_paused_and_deleted_with_its_thread(api, thread):
-    cron = await api.crons.create_for_thread(thread, "chat", schedule="30 7 * * *", timezone="Asia/Tokyo")
-    assert cron["next_run_date"][11:16] == "22:30"
+    cron = await api.crons.create_for_thread(thread, "chat", schedule="30 7 * * * 15", timezone="Asia/Tokyo")
+    assert cron["next_run_date"][11:19] == "22:30:15"
     assert (await api.crons.update(cron["cron_id"], enabled=False))["next_run_date"] is None
     assert [await api.crons.count(thread_id=thread), len(await api.crons.search(enabled=True))] == [1, 0]
     await api.threads.delete(thread)

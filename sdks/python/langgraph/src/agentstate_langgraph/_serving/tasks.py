@@ -1,6 +1,7 @@
 """Gives each task, tool call and model call of a graph its own section, and names the units of a replay."""
 
 import asyncio
+import json
 from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
 from contextvars import ContextVar
@@ -19,6 +20,8 @@ STORED_GRAPHS: ContextVar[Container[str]] = ContextVar("agentstate.stored_graphs
 class _Task(Section):
     """A node, an entrypoint, or a call of ``@task``."""
 
+    executable: PregelExecutableTask
+
 
 class _StoredTask(_Task):
     """A task that a replay skips if it has finished."""
@@ -34,7 +37,26 @@ def begin_task(task: PregelExecutableTask) -> Section:
         is_stored = isinstance(caller, _StoredTask)
     else:
         is_stored = task.config["configurable"]["checkpoint_ns"].rpartition("|")[0] in STORED_GRAPHS.get()
-    return _StoredTask(RunTask(task.id)) if is_stored else _Task()
+    section = _StoredTask(RunTask(task.id)) if is_stored else _Task()
+    section.executable = task
+    return section
+
+
+def place_in_step() -> str:
+    """Names the caller's task within the root graph's step. Unlike the task's id, the name outlasts an edit."""
+    places = []
+    section = Section.current()
+    while section:
+        if isinstance(section, _Task):
+            task = section.executable
+            metadata = task.config["metadata"]
+            names = [part.partition(":")[0] for part in metadata["langgraph_checkpoint_ns"].split("|")]
+            # The path has the position of a `Send` or of a call of `@task`.
+            numbers = [part for part in task.path if type(part) is int]
+            is_in_subgraph = len(task.config["configurable"]["checkpoint_map"]) > 1
+            places.append([names, numbers, metadata["langgraph_step"] if is_in_subgraph else None])
+        section = section.parent
+    return json.dumps(places)
 
 
 def is_task(tags: Sequence[str] | None) -> bool:

@@ -1,12 +1,18 @@
 """The JSON forms of LangGraph's values, as its clients expect them."""
 
+import dataclasses
+import json
+from base64 import b64encode
 from collections.abc import Mapping
+from datetime import timedelta
+from decimal import Decimal
 from typing import Any
 
 from langgraph.types import PregelTask, Send, StateSnapshot
+from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
-from .._json import plain
+from .._json import plain, well_formed
 
 _ADDRESS = ("thread_id", "checkpoint_ns", "checkpoint_id", "checkpoint_map")
 OWN_PREFIX = "agentstate_"
@@ -16,24 +22,48 @@ OWN_PREFIX = "agentstate_"
 def jsonable(value: Any) -> Any:
     """Returns a copy with only the types of JSON. Bytes become base64, and NaN becomes null."""
     try:
-        return to_jsonable_python(value, inf_nan_mode="null", bytes_mode="base64", fallback=_fallback)
-    except ValueError:
-        # A model with a field that it can't serialize, or a key with half of a character.
-        return to_jsonable_python(plain(value), inf_nan_mode="null")
+        text = _ENCODER.encode(value)
+    except TypeError:
+        # A key is no string or number.
+        text = _ENCODER.encode(plain(value))
+    return _DECODER.decode(text)
 
 
-def _fallback(value: Any) -> Any:
+def response_text(value: Any) -> str:
+    """Takes JSON. Python's client refuses half of a character, even as an escape."""
+    return well_formed(_ENCODER.encode(value))
+
+
+def _json_form(value: Any) -> Any:
+    if isinstance(value, BaseModel):
+        return value.model_dump(warnings=False)
+    if isinstance(value, (bytes, bytearray)):
+        return b64encode(value).decode()
     if isinstance(value, BaseException):
         return error_json(value)
     if isinstance(value, Send):
         return {"node": value.node, "input": value.arg}
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
     if isinstance(value, Mapping):
         return dict(value)
-    return value.tolist() if hasattr(value, "tolist") else plain(value)
+    if isinstance(value, Decimal):
+        return float(value)
+    if isinstance(value, timedelta):
+        return value.total_seconds()
+    return value.tolist() if hasattr(value, "tolist") else to_jsonable_python(value, fallback=plain)
+
+
+_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=_json_form)
+_DECODER = json.JSONDecoder(parse_constant=lambda _: None)
 
 
 def error_json(error: BaseException) -> dict[str, str]:
     return {"error": type(error).__name__, "message": str(error)}
+
+
+def with_interrupts(values: Any, interrupts: list[Any]) -> dict[str, Any]:
+    return {**(values if isinstance(values, Mapping) else {}), "__interrupt__": interrupts}
 
 
 def address_of(config: Mapping[str, Any] | None) -> dict[str, Any] | None:

@@ -1,5 +1,6 @@
 """The graphs of a project. Each is also an assistant."""
 
+import dataclasses
 import inspect
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, asynccontextmanager
@@ -43,6 +44,10 @@ class Graph:
         if not isinstance(self._source, Pregel) and not callable(source):
             raise TypeError(f"it is of the type {type(source).__name__}; use a graph, or a function that returns one")
 
+    @property
+    def is_factory(self) -> bool:
+        return not isinstance(self._source, Pregel)
+
     @asynccontextmanager
     async def built(self, use: Use, **replaced: Any) -> AsyncIterator[Any]:
         """Yields a copy of the graph with other attributes. A factory can be a context manager."""
@@ -59,6 +64,24 @@ class Graph:
             if not isinstance(graph, Pregel):
                 raise TypeError(f"the factory of {self.id!r} has returned a {type(graph).__name__}, not a graph")
             yield graph.copy(replaced)
+
+
+def output_of(graph: Any, values: Any) -> Any:
+    """Returns the part of a state that the graph's output schema has."""
+    keys = graph.output_channels
+    return values if isinstance(keys, str) else {key: value for key, value in values.items() if key in keys}
+
+
+def context_for(graph: Any, given: Mapping[str, Any]) -> dict[str, Any]:
+    """The context also gets the keys of ``configurable``, and a class would refuse those that it doesn't have."""
+    schema: Any = graph.context_schema
+    if dataclasses.is_dataclass(schema):
+        names = {field.name for field in dataclasses.fields(schema) if field.init}
+    elif getattr(schema, "model_config", {}).get("extra") == "forbid":
+        names = {field.alias or name for name, field in schema.model_fields.items()}
+    else:
+        return {**given}
+    return {name: value for name, value in given.items() if name in names}
 
 
 def _arguments_for(factory: Callable[..., Any], use: Use) -> dict[str, Any]:

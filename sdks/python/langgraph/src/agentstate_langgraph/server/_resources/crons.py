@@ -73,7 +73,7 @@ async def put_cron(tenant: Tenant, cron: Cron, graph: Graph) -> Trigger:
     try:
         return await tenant.runs.triggers.put(
             _PREFIX + cron.id,
-            cron=request.schedule,
+            cron=_with_seconds_first(request.schedule),
             time_zone=request.timezone,
             paused=not request.enabled,
             thread=cron.thread_id,
@@ -82,6 +82,12 @@ async def put_cron(tenant: Tenant, cron: Cron, graph: Graph) -> Trigger:
         )
     except InvalidRequestError as error:
         raise invalid(f"the cron is invalid: {error.problem.get('detail')}") from None
+
+
+def _with_seconds_first(schedule: str) -> str:
+    """In LangGraph's server, a sixth field has the seconds."""
+    fields = schedule.split()
+    return " ".join([fields[5], *fields[:5]]) if len(fields) == 6 else schedule
 
 
 async def get_cron(tenant: Tenant, id: str) -> Trigger:

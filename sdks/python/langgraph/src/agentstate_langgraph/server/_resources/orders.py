@@ -7,6 +7,7 @@ from langgraph.types import Send
 from pydantic import BaseModel, BeforeValidator, Field, model_validator
 
 from .._errors import unsupported
+from .._json import visible_metadata
 
 ORDER = "langgraph"
 """The key of a run's metadata that has its order."""
@@ -103,6 +104,16 @@ class RunRequest(Addressed):
     @property
     def address(self) -> dict[str, Any]:
         return {**Address.model_validate(self.config.configurable).model_dump(exclude_none=True), **super().address}
+
+    @property
+    def settings(self) -> dict[str, Any]:
+        """The client's part of ``configurable``. It must not pose as a user, or reach the internals of the graph."""
+        given = visible_metadata({**self.config.configurable, **self.context})
+        return {
+            name: value
+            for name, value in given.items()
+            if not name.startswith(("__", "langgraph_auth")) and name not in Address.model_fields
+        }
 
 
 class Order(BaseModel):

@@ -10,9 +10,17 @@ from .._errors import conflict, not_found
 from .._project.graphs import Graph
 from .orders import JOB, Order, job_of, order_of
 from .tenants import Tenant
-from .threads import ThreadRecord, creation_of, metadata_of_graph, note_of_run, record_id, run_object_id
+from .threads import (
+    FINISHED,
+    ThreadRecord,
+    creation_of,
+    fields_of_run,
+    metadata_of_graph,
+    note_of_run,
+    record_id,
+    run_object_id,
+)
 
-FINISHED = ("done", "stopped", "failed")
 _STATUSES = {"done": "success", "stopped": "interrupted", "failed": "error"}
 
 
@@ -51,11 +59,12 @@ async def send_run(
     metadata: Mapping[str, Any]
     if isinstance(thread, ThreadRecord):
         thread_id, metadata = thread.id, thread.metadata
-        write = note_of_run(thread_id, id, graph)
+        write = note_of_run(thread_id, id, graph, order.request)
     else:
         thread_id, metadata = thread
         ttl = tenant.retention_seconds + int(order.request.after_seconds) if order.is_temporary else None
-        write = creation_of(thread_id, {**metadata, **metadata_of_graph(graph)}, ttl, last_run=id)
+        fields = fields_of_run(id, graph, order.request)
+        write = creation_of(thread_id, {**metadata, **metadata_of_graph(graph)}, ttl, **fields)
     order = order.model_copy(update={"request": order.request.model_copy()})
     request = order.request
     request.metadata = {**metadata, **request.config.metadata, **request.metadata, **metadata_of_graph(graph)}

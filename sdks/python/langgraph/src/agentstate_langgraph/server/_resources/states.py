@@ -1,32 +1,32 @@
 """Reads and edits the checkpoints of a thread, with the graph of its last run."""
 
+import logging
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any
 
-from agentstate import LeaseHeldError
+from agentstate import AgentStateError, LeaseHeldError
 from langgraph.errors import InvalidUpdateError
 from langgraph.types import StateSnapshot, StateUpdate
 from starlette.exceptions import HTTPException
 
 from .._errors import conflict
-from .._json import error_of, jsonable
-from .._project.graphs import Use
+from .._json import error_of, jsonable, with_interrupts
+from .._project.graphs import Use, output_of
 from .._users import User
 from .tenants import Tenant
-from .threads import ThreadRecord, queue_id, record_id, run_object_id
+from .threads import FINISHED, ThreadRecord, queue_id, record_id, run_object_id
 
+_LOG = logging.getLogger("agentstate")
 _EDIT_LEASE_SECONDS = 15
 
 
 def identity_config(user: Any) -> dict[str, Any]:
     """Returns the entries of ``configurable`` that describe the user."""
-    if user is None:
-        return {}
     return {
         "langgraph_auth_user": user,
-        "langgraph_auth_user_id": user.identity,
-        "langgraph_auth_permissions": [*user.permissions],
+        "langgraph_auth_user_id": user.identity if user else "",
+        "langgraph_auth_permissions": [*user.permissions] if user else [],
     }
 
 
@@ -44,6 +44,15 @@ class States:
         async with self._built("threads.read", self._tenant.saver) as graph:
             state: StateSnapshot = await graph.aget_state(self._config(address or {}), subgraphs=subgraphs)
         return state
+
+    async def output(self) -> Any:
+        """Returns the present values as a run's result has them."""
+        if not self._graph:
+            return {}
+        async with self._built("threads.read", self._tenant.saver) as graph:
+            state = await graph.aget_state(self._config({}))
+            values = jsonable(output_of(graph, state.values))
+        return with_interrupts(values, jsonable(state.interrupts)) if state.interrupts else values
 
     async def history(
         self, address: Mapping[str, Any], before: str | None, metadata: Mapping[str, Any], limit: int
@@ -72,7 +81,14 @@ class States:
         """Returns the thread as the API shows it."""
         # A run that ends between the two reads leaves the thread busy, instead of idle with an outdated state.
         [status] = await statuses_of_runs(self._tenant, [self._thread])
-        state = await self.get()
+        try:
+            state = await self.get()
+        except AgentStateError:
+            raise
+        except Exception:
+            # A factory or a reducer has failed. A list must still show this thread, and the others.
+            _LOG.exception("the graph of thread %s can't read its state", self._thread.id)
+            state, status = None, status or "error"
         tasks = state.tasks if state else ()
         if not status and any(map(error_of, tasks)):
             status = "error"
@@ -106,7 +122,15 @@ class States:
     def _config(self, address: Mapping[str, Any]) -> dict[str, Any]:
         assert self._graph
         ids = {"thread_id": self._thread.id, "graph_id": self._graph.id, "assistant_id": self._graph.assistant_id}
-        return {"configurable": {"checkpoint_ns": "", **address, **ids, **identity_config(self._user)}}
+        return {
+            "configurable": {
+                **self._thread.settings,
+                "checkpoint_ns": "",
+                **address,
+                **ids,
+                **identity_config(self._user),
+            }
+        }
 
 
 def outline_of(thread: ThreadRecord) -> dict[str, Any]:
@@ -122,9 +146,10 @@ async def statuses_of_runs(tenant: Tenant, threads: Sequence[ThreadRecord]) -> l
     found = {one.id: one for one in await tenant.objects.get_many(ids) if one}
 
     def status_of(thread: ThreadRecord) -> str | None:
-        if queue_id(thread.id) in found:
-            return "busy"
         run = found.get(run_object_id(thread.last_run or ""))
-        return "error" if run and run.tags.get("status") == "failed" else None
+        # A delayed run is not in the queue yet.
+        if queue_id(thread.id) in found or (run and run.tags["status"] not in FINISHED):
+            return "busy"
+        return "error" if run and run.tags["status"] == "failed" else None
 
     return [status_of(thread) for thread in threads]

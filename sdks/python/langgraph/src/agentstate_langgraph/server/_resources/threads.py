@@ -1,5 +1,6 @@
 """The record of a thread, which exists before its first checkpoint and has its metadata."""
 
+import json
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, NamedTuple
@@ -7,13 +8,17 @@ from typing import Any, NamedTuple
 from agentstate import PreconditionFailedError, StoredObject
 
 from ..._ids import thread_prefix
+from ..._json import json_text
 from ..._readable_fields import metadata_tags
 from .._errors import invalid, not_found
 from .._project.graphs import Graph
 from .._users import Filter, matches
+from .orders import RunRequest
 from .tenants import Tenant
 
 THREAD = "langgraph.api-thread"
+FINISHED = ("done", "stopped", "failed")
+"""The statuses of runs that no longer keep their thread busy."""
 _TEMPORARY_THREAD = "langgraph.api-temporary-thread"
 _FORMAT = 1
 # An object has at most 64 tags, and a run adds two keys.
@@ -55,6 +60,10 @@ class ThreadRecord(NamedTuple):
         return id
 
     @property
+    def settings(self) -> dict[str, Any]:
+        return dict(json.loads(self.stored.body.get("settings") or "{}"))
+
+    @property
     def rollbacks(self) -> dict[str, int]:
         """The runs that must be removed. Each has the position of its first write, or 0 until that is known."""
         return dict(self.stored.body.get("rollbacks", {}))
@@ -90,10 +99,15 @@ def metadata_of_graph(graph: Graph) -> dict[str, str]:
     return {"graph_id": graph.id, "assistant_id": graph.assistant_id}
 
 
-def note_of_run(thread_id: str, run_id: str, graph: Graph) -> dict[str, Any]:
+def fields_of_run(run_id: str, graph: Graph, request: RunRequest) -> dict[str, Any]:
+    """A factory may need the settings of the last run to build the graph that reads the thread."""
+    return {"last_run": run_id, "settings": json_text(request.settings) if graph.is_factory else None}
+
+
+def note_of_run(thread_id: str, run_id: str, graph: Graph, request: RunRequest) -> dict[str, Any]:
     """Returns the operation that makes a run the last one of its thread. It also wakes the thread's subscribers."""
     metadata = metadata_of_graph(graph)
-    patch = {"body": {"last_run": run_id, "metadata": metadata}, "tags": metadata_tags(metadata)}
+    patch = {"body": {**fields_of_run(run_id, graph, request), "metadata": metadata}, "tags": metadata_tags(metadata)}
     return {"op": "patch", "id": record_id(thread_id), "patch": patch}
 
 

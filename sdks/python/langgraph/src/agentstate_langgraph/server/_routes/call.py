@@ -13,8 +13,8 @@ from starlette.exceptions import HTTPException
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import Response
 
-from ..._json import json_text
 from .._errors import invalid, not_found
+from .._json import response_text
 from .._project.graphs import Graph
 from .._resources.tenants import Tenant, Tenants
 from .._resources.threads import ThreadRecord, get_thread
@@ -112,7 +112,7 @@ def parsed(model: type[Model], fields: Any) -> Model:
 
 
 def json_response(value: Any, status: int = 200, headers: Mapping[str, str] | None = None) -> Response:
-    return Response(json_text(value), status, headers, "application/json")
+    return Response(response_text(value), status, headers, "application/json")
 
 
 def page_response(rows: Iterable[Mapping[str, Any]], select: Sequence[str] | None, next_offset: int | None) -> Response:

@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
-from ..._json import json_text
+from .._json import response_text
 from .call import refusal_of
 
 # Proxies close a silent connection, and clients reconnect after three missing heartbeats.
@@ -18,7 +18,7 @@ _EVENT_STREAM = "text/event-stream"
 
 
 def server_sent(event: str, data: Any, id: object) -> str:
-    return f"event: {event}\ndata: {json_text(data)}\nid: {id}\n\n"
+    return f"event: {event}\ndata: {response_text(data)}\nid: {id}\n\n"
 
 
 class LiveResponse(Response):

@@ -85,8 +85,8 @@ async def subscribe(call: Call) -> LiveResponse:
     stream = ThreadStream(call.tenant, call.thread_id, filter, subscription)
 
     async def texts() -> AsyncGenerator[str, None]:
-        async with aclosing(stream.events()) as events:
-            async for event in events:
-                yield server_sent(event["method"], event, event["seq"])
+        async with aclosing(stream.events()) as batches:
+            async for events in batches:
+                yield "".join(server_sent(event["method"], event, event["seq"]) for event in events)
 
     return LiveResponse(texts())

@@ -10,15 +10,14 @@ from pydantic import Field
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
-from ..._json import json_text
 from .._errors import conflict, invalid, not_found
-from .._json import jsonable
+from .._json import jsonable, response_text
 from .._project.graphs import Graph
 from .._resources.orders import Body, Order, RunRequest, order_of
-from .._resources.runs import FINISHED, cancel_run, delete_run, get_run, run_json, runs_of, send_run, status_of
+from .._resources.runs import cancel_run, delete_run, get_run, run_json, runs_of, send_run, status_of
 from .._resources.states import States
-from .._resources.threads import ThreadRecord, find_thread
-from .._streams.following import follow_answer, result_of, with_interrupts
+from .._resources.threads import FINISHED, ThreadRecord, find_thread
+from .._streams.following import follow_answer, result_of
 from .._streams.run_stream import RunStream
 from .._users import Filter, matches
 from .call import Call, json_response, page_response, parsed
@@ -114,7 +113,7 @@ async def _events(call: Call, run: Run, modes: Collection[str], after: tuple[int
 
 
 async def _result(call: Call, run: Run) -> AsyncGenerator[str, None]:
-    yield json_text(await result_of(call.tenant, run.id))
+    yield response_text(await result_of(call.tenant, run.id))
 
 
 async def create(call: Call) -> Response:
@@ -168,9 +167,7 @@ async def join(call: Call) -> Any:
     if run.status not in ("done", "stopped") or thread.is_temporary or run.taken_by:
         return _live(call, run, "join", _result(call, run), cancels=await _may_cancel(call))
     # As in LangGraph's server, a run that has ended before the request gives the thread's present values.
-    state = await States(call.tenant, thread, call.user).get()
-    values = jsonable(state.values) if state else {}
-    return with_interrupts(values, jsonable(state.interrupts)) if state and state.interrupts else values
+    return await States(call.tenant, thread, call.user).output()
 
 
 async def join_stream(call: Call) -> Response:

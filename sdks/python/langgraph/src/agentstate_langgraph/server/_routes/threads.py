@@ -13,6 +13,7 @@ from .._resources.orders import Address, Addressed, Body, CommandFields
 from .._resources.states import States
 from .._resources.thread_search import ThreadQuery, ThreadSearch
 from .._resources.threads import ThreadRecord, create_thread, delete_thread, find_thread, merge_metadata
+from .._streams.following import result_of
 from .._users import matches
 from .call import Call, page_response, parsed
 
@@ -81,7 +82,13 @@ async def create(call: Call) -> dict[str, Any]:
 
 
 async def get(call: Call) -> dict[str, Any]:
-    return await _states(call, await call.thread("read")).describe()
+    thread = await call.thread("read")
+    described = await _states(call, thread).describe()
+    if described["status"] == "error" and thread.last_run:
+        result = await result_of(call.tenant, thread.last_run)
+        if isinstance(result, dict) and "__error__" in result:
+            described["error"] = result["__error__"]
+    return described
 
 
 async def patch(call: Call) -> Any:

@@ -6,6 +6,7 @@ from typing import Any
 
 from agentstate import NotFoundError
 
+from .._json import with_interrupts
 from .._resources.tenants import Tenant
 from .record import Entry, RecordReader
 
@@ -91,7 +92,3 @@ async def result_of(tenant: Tenant, run_id: str) -> Any:
             elif entry.kind == "end" and entry.data["error"]:
                 return {"__error__": entry.data["error"]}
     return with_interrupts(values, [*interrupts.values()]) if interrupts else {} if values is None else values
-
-
-def with_interrupts(values: Any, interrupts: list[Any]) -> dict[str, Any]:
-    return {**(values if isinstance(values, Mapping) else {}), "__interrupt__": interrupts}

@@ -30,6 +30,7 @@ class ProtocolEvents:
         self._subgraphs: dict[Path, bool] = {}
         """Whether each one is running."""
         self._interrupt_ids: set[str] = set()
+        self._values: Any = None
         self._time_ms = 0
 
     def framed(self, entry: Entry) -> Iterator[tuple[Event, dict[str, Any]]]:
@@ -47,12 +48,12 @@ class ProtocolEvents:
     def _events_of(self, entry: Entry) -> Iterator[Event]:
         kind, path, data = entry.kind, entry.path, entry.data
         yield from self._start_subgraphs(path)
+        if kind == "values" and not path:
+            self._values = data
         if kind == "attempt":
-            yield self._running()
+            yield Event("lifecycle", (), {"event": "running", "graph_name": self._graph_id})
         elif kind == "discard":
-            self._messages.pop(data["id"], None)
-            # With this event, a client drops the streamed messages that its last values lack.
-            yield self._running()
+            yield from self._discard([data["id"]])
         elif kind == "messages":
             yield from self._message(path, *data)
         elif kind == "message_end" and data in self._messages:
@@ -71,12 +72,20 @@ class ProtocolEvents:
         elif kind == "subgraph_end":
             yield from self._end_subgraphs([one for one in self._subgraphs if one[: len(path)] == path], data)
         elif kind == "end":
+            yield from self._discard([*self._messages])
             yield from self._end_subgraphs([*self._subgraphs], data["outcome"])
             error = {"error": data["error"]["message"] or data["error"]["error"]} if data["error"] else {}
             yield Event("lifecycle", (), {"event": data["outcome"], "graph_name": self._graph_id, **error})
 
-    def _running(self) -> Event:
-        return Event("lifecycle", (), {"event": "running", "graph_name": self._graph_id})
+    def _discard(self, ids: list[str]) -> Iterator[Event]:
+        """The protocol can't remove a message. But each hook drops one that was in the values, and no longer is."""
+        for id in ids:
+            self._messages.pop(id, None)
+        if isinstance(self._values, Mapping) and isinstance(messages := self._values.get("messages"), list):
+            stored = {one.get("id") for one in messages if isinstance(one, Mapping)}
+            if blanks := [{"type": "ai", "id": id, "content": ""} for id in ids if id not in stored]:
+                yield Event("values", (), {**self._values, "messages": [*messages, *blanks]})
+                yield Event("values", (), self._values)
 
     def _start_subgraphs(self, path: Path) -> Iterator[Event]:
         for depth in range(1, len(path) + 1):

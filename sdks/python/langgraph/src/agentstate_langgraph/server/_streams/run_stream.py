@@ -5,8 +5,7 @@ from typing import Any
 
 from langchain_core.messages import AIMessageChunk
 
-from .._json import jsonable
-from .following import with_interrupts
+from .._json import jsonable, with_interrupts
 from .record import Entry, Path
 
 _TOOL_EVENTS = {

@@ -8,9 +8,9 @@ from agentstate import Run
 from pydantic import Field
 
 from .._resources.orders import Body
-from .._resources.runs import FINISHED, created_seq_of, runs_of
+from .._resources.runs import created_seq_of, runs_of
 from .._resources.tenants import Tenant
-from .._resources.threads import find_thread, record_id
+from .._resources.threads import FINISHED, find_thread, record_id
 from .._users import Filter, matches
 from .following import follow, outcome_of
 from .protocol_events import Event, ProtocolEvents
@@ -55,8 +55,8 @@ class ThreadStream:
         self._held: list[dict[str, Any]] = []
         """The ends of earlier runs. Alone, they would make a page look idle until the present run has an event."""
 
-    async def events(self) -> AsyncGenerator[dict[str, Any], None]:
-        """The thread may not exist yet. Each run changes its record."""
+    async def events(self) -> AsyncGenerator[list[dict[str, Any]], None]:
+        """Yields the events that belong together. The thread may not exist yet. Each run changes its record."""
         changes = self._tenant.objects.watch(prefix=record_id(self._thread_id), initial=True, resync="continue")
         async with changes:
             async for _ in changes:
@@ -66,8 +66,8 @@ class ThreadStream:
                     async with aclosing(follow(self._tenant, run.id)) as entries:
                         async for entry in entries:
                             events, self._held = [*self._held, *self._translated(translator, entry)], []
-                            for event in events:
-                                yield event
+                            if events:
+                                yield events
 
     async def _next_run(self) -> Run | None:
         thread = await find_thread(self._tenant, self._thread_id)

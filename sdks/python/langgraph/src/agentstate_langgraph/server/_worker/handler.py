@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
-from uuid import NAMESPACE_OID, uuid5
+from uuid import NAMESPACE_OID, UUID, uuid5
 
 from agentstate import AgentStateError, AsyncRunContext, NotFoundError, RunFailed
 from agentstate.adapters import error_for_worker
@@ -14,9 +14,9 @@ from ..._serving.thread import UnreadableState
 from ...saver import AgentStateSaver
 from ...store import AgentStateStore
 from .._json import error_json, visible_metadata
-from .._project.graphs import Graph, Use
+from .._project.graphs import Graph, Use, context_for
 from .._resources.crons import fire
-from .._resources.orders import Address, CommandFields, Order, RunRequest, has_order, job_of, order_of
+from .._resources.orders import CommandFields, Order, RunRequest, has_order, job_of, order_of
 from .._resources.runs import send_job, send_run
 from .._resources.states import States, identity_config
 from .._resources.tenants import Tenant, Tenants
@@ -62,7 +62,7 @@ class Handler:
         is_noted = has_order(run) and run.id == run.first_id and not request.after_seconds
         if thread and not is_noted:
             with suppress(NotFoundError):
-                await tenant.objects.batch([note_of_run(run.thread, run.id, graph)], lease=run.lease)
+                await tenant.objects.batch([note_of_run(run.thread, run.id, graph, request)], lease=run.lease)
         recorder = Recorder(run, request.stream_mode, has_subgraphs=request.stream_subgraphs)
         await recorder.begin()
         saver = self._expiring_saver if order.is_temporary else self._saver
@@ -78,7 +78,7 @@ class Handler:
             use = Use("threads.create_run", config, injected(self._store, run), user, context)
             async with graph.built(use, checkpointer=saver, store=self._store, **replaced) as built:
                 turn = Turn(tenant, built, run, order, recorder, ledger, min_seq)
-                is_interrupted = await turn.advance(config, context)
+                is_interrupted = await turn.advance(config, context_for(built, context))
         except Exception as error:
             recorder.add("error", error_json(_original_of(error)))
             if isinstance(error, AgentStateError) or error_for_worker(error):
@@ -86,7 +86,7 @@ class Handler:
             raise RunFailed(f"{type(error).__name__}: {error}") from error
         for id, seconds in ledger.timeouts.items() if is_interrupted else ():
             job = {"type": "timeout", "interrupt": id, "order": order.as_metadata()}
-            job_id = str(uuid5(NAMESPACE_OID, f"{run.thread}/{id}"))
+            job_id = str(uuid5(NAMESPACE_OID, f"{run.first_id}/{id}"))
             await send_job(tenant, run.thread, graph.id, job, id=job_id, delay_seconds=seconds, lease=run.lease)
         return {"graph": "interrupted" if is_interrupted else "completed"}
 
@@ -105,19 +105,16 @@ def _original_of(error: Exception) -> BaseException:
 def _arguments_of(graph: Graph, run: AsyncRunContext, order: Order, user: User | None) -> tuple[dict[str, Any], Any]:
     """Returns the config and the context. As in LangGraph's server, each also gets the values of the other."""
     request = order.request
-    # A client must not pose as another user, or reach the internals of LangGraph and the adapter.
-    given = {
-        name: value
-        for name, value in visible_metadata({**request.config.configurable, **request.context}).items()
-        if not name.startswith(("__", "langgraph_auth")) and name not in Address.model_fields
-    }
+    given = request.settings
     ids = {"run_id": run.first_id, "thread_id": run.thread, "graph_id": graph.id, "assistant_id": graph.assistant_id}
     config = {
         **request.config.model_dump(exclude_defaults=True),
         "run_name": graph.id,
-        "configurable": {**({"user_id": user.identity} if user else {}), **given, **ids, **identity_config(user)},
+        "configurable": {"user_id": user.identity if user else "", **given, **ids, **identity_config(user)},
         "metadata": {**visible_metadata(request.metadata), **ids},
     }
+    with suppress(ValueError):
+        config["run_id"] = UUID(run.first_id)
     context = request.context or {name: value for name, value in given.items() if name not in ids}
     return config, context
 

@@ -17,6 +17,7 @@ from langgraph.types import Interrupt, StateSnapshot
 
 from ..._json import json_text
 from ..._serving.position import is_edit
+from ..._serving.tasks import place_in_step
 from ..._serving.thread import Thread
 from ...saver import AgentStateSaver
 from .._json import address_of
@@ -44,7 +45,7 @@ class Receipt(NamedTuple):
 
 class Ledger:
     def __init__(self, saver: AgentStateSaver, run_id: str) -> None:
-        self.step = run_id
+        self._name = run_id
         self.receipts: list[Receipt] = []
         self.timeouts: dict[str, float] = {}
         """The seconds after which open questions time out, by the ids of their interrupts."""
@@ -56,6 +57,11 @@ class Ledger:
         """The checkpoint whose step the run continues. A fork of it has the same step."""
         self._entries: dict[str, str] = {}
         self._timed_out = Counter[str]()
+
+    @property
+    def step(self) -> str:
+        """Each task has its own names, also in each step of a subgraph."""
+        return f"{self._name}/{place_in_step()}"
 
     async def load(self, thread: Thread, state: StateSnapshot, *, is_latest: bool) -> None:
         """Call it if the run continues from a state. A step that has finished before starts over, with new keys."""
@@ -69,9 +75,9 @@ class Ledger:
             states.append(parent)
         metadata: Mapping[str, Any] = states[-1].metadata or {}
         if "run_id" in metadata and metadata["source"] != "update":
-            self.step = f"{metadata['run_id']}/{metadata['step']}"
+            self._name = f"{metadata['run_id']}/{metadata['step']}"
         else:
-            self.step = states[-1].config["configurable"]["checkpoint_id"]
+            self._name = states[-1].config["configurable"]["checkpoint_id"]
         for one in reversed(states):
             found = await thread.read(one.config)
             for task_id, channel, entry in (found and found.pending_writes) or ():
@@ -139,8 +145,8 @@ class Ledger:
         """Unlike the id of its checkpoint, this name is the same if a restore makes the run repeat the step."""
         return f"{self._run_id}/{metadata.get('step')}"
 
-    def _begin(self, step: str, config: Mapping[str, Any]) -> None:
-        self.step = step
+    def _begin(self, name: str, config: Mapping[str, Any]) -> None:
+        self._name = name
         self.receipts = []
         self._address = address_of(config) or {}
         self._entries = {}

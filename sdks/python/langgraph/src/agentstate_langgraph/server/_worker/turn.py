@@ -13,6 +13,7 @@ from ..._serving.position import Position, own_position, position_of
 from ..._serving.steps import Steps
 from ..._serving.thread import UnreadableState
 from .._json import jsonable, visible_metadata
+from .._project.graphs import output_of
 from .._resources.orders import CommandFields, Order
 from .._resources.tenants import Tenant
 from .._streams.record import Path
@@ -55,7 +56,7 @@ class Turn:
             await self._recorder.continue_from(self._thread, state)
             position = await own_position(self._thread, state, has_begun=False)
             if position and await position.is_at_breakpoint():
-                self._recorder.take((), "values", state.values)
+                self._recorder.take((), "values", output_of(self._thread.graph, state.values))
                 self._recorder.add("interrupts", [])
                 return True
             input = await (self._recover(position) if position else self._first_input(state))
@@ -151,7 +152,11 @@ class Turn:
 
     async def _call(self, input: Any, given: Mapping[str, Any], context: Any) -> bool:
         """Returns false if the graph has paused for messages."""
-        options = {"context": context, **self._recorder.graph_options}
+        options = {
+            "context": context,
+            "output_keys": self._thread.graph.output_channels,
+            **self._recorder.graph_options,
+        }
 
         async def call(config: Mapping[str, Any]) -> bool:
             return await self._execution.stream(input, config, self._address, self._recorder, self._take, **options)
