@@ -102,6 +102,19 @@ async def test_a_stream_outlasts_its_worker_and_its_web_process(deployment, shop
         assert [part async for part in second.runs.join_stream(thread, run, last_event_id="-1")] == parts
 
 
+async def test_effects_outlast_a_cancellation_while_their_worker_is_dead(deployment, shop):
+    async with connect(deployment.webs[1][1]) as api:
+        thread = await new_thread(api)
+        run = await api.runs.create(thread, "script", input={"actions": ["pay at most once"]})
+        await shop.reaches_gate()
+        kill_worker_at_gate(deployment)
+        deployment.start_worker()
+        await api.runs.cancel(thread, run["run_id"], wait=True)
+        with pytest.raises(Exception, match="^OnceInterruptedError"):
+            await api.runs.wait(thread, "script", input=None)
+        assert len(shop.notes("payments")) == 1
+
+
 async def test_a_cron_and_its_payment_happen_once_across_a_failover(deployment, shop):
     async with connect(deployment.webs[1][1]) as api:
         thread = await new_thread(api)
