@@ -5,8 +5,8 @@ import signal
 import socket
 import subprocess
 import sys
+import urllib.request
 
-import httpx
 import nodes
 import pytest
 from served_project import PROJECT, Shop, connect, new_thread, say, texts, until
@@ -39,8 +39,9 @@ class Deployment:
 
 def is_ready(url):
     try:
-        return httpx.get(f"{url}/ok").is_success
-    except httpx.ConnectError:
+        with urllib.request.urlopen(f"{url}/ok"):
+            return True
+    except OSError:
         return False
 
 
