@@ -12,7 +12,8 @@ function Chat() {
     setThreadId(id);
   };
   const options = { apiUrl: API_URL, assistantId: 'assistant', reconnectOnMount: true };
-  const stream = useStream({ ...options, threadId, onThreadId });
+  // Without `onFinish`, version 1.0 does not read the thread after a run, and keeps showing the interrupt that it loaded.
+  const stream = useStream({ ...options, threadId, onThreadId, onFinish: () => undefined });
   const send = (form) => void stream.submit({ messages: [{ type: 'human', content: form.get('text') }] });
   const shown = stream.messages.filter((message) => message.type !== 'tool' && message.content);
 
