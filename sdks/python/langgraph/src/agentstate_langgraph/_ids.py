@@ -70,6 +70,11 @@ def thread_prefix(thread_id: str) -> str:
     return f"thread/{segment(thread_id)}/"
 
 
+def record_id(thread_id: str) -> str:
+    """The server's record of a thread. It sorts after the other objects, so that a deletion removes it last."""
+    return f"{thread_prefix(thread_id)}~"
+
+
 @lru_cache(maxsize=256, typed=True)
 def summary_id(thread_id: str) -> str:
     """Sorts after the checkpoints of the root graph, so a query for the newest one also returns the summary."""

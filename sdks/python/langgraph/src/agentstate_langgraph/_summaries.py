@@ -10,7 +10,7 @@ from agentstate import StoredObject
 
 from ._deletion import DELETION, delete_thread, finish_deletion
 from ._expiry import Expiry, Renewal
-from ._ids import Scope, renewal_id, summary_id, thread_prefix
+from ._ids import Scope, record_id, renewal_id, summary_id, thread_prefix
 from ._readable_fields import tags_of, updated
 from ._thread_objects import CONFLICTS, Operation, ThreadObjects
 
@@ -165,5 +165,6 @@ class Summaries:
         return None
 
     async def _first_object(self, thread_id: str) -> StoredObject | None:
+        """The server's record precedes the first checkpoint, so it is no remainder of an expired thread."""
         found = await self.objects.connection.query({"prefix": thread_prefix(thread_id), "fields": []}, 1)
-        return found[0] if found else None
+        return found[0] if found and found[0].id != record_id(thread_id) else None

@@ -1,12 +1,14 @@
 """Threads, crons and the refusals of the API."""
 
+import secrets
 from datetime import datetime, timezone
 
 import agentstate
+import nodes
 import pytest
 from agentstate_langgraph import AgentStateSaver
 from agentstate_langgraph.server._resources import thread_search
-from served_project import new_thread, refusal, say, texts, until
+from served_project import connect, new_thread, refusal, say, serving, texts, until
 
 EVERY_SECOND = "* * * * * *"
 
@@ -108,3 +110,35 @@ async def test_refusals(api, thread):
     assert [await refusal(call) for _, call in calls] == [status for status, _ in calls]
     with pytest.raises(Exception, match="^LookupError: the thread has no checkpoint"):
         await api.runs.wait(thread, "chat", input=say("a"), checkpoint_id=thread)
+
+
+async def test_a_run_without_a_thread_can_be_read_and_cancelled(api, shop):
+    run = await api.runs.create(None, "script", input={"actions": ["gate"]})
+    ids = run["thread_id"], run["run_id"]
+    await shop.reaches_gate()
+    assert (await api.runs.get(*ids))["status"] == "running"
+    await api.runs.cancel(*ids, wait=True)
+    assert (await api.runs.get(*ids))["status"] == "interrupted"
+
+
+async def test_a_rollback_keeps_a_protected_run_and_undoes_its_steps(ns, shop, monkeypatch):
+    key = secrets.token_urlsafe(32)
+    with nodes.cluster_of(1, CAP_KEY_ACTIVE=key, DEV_MODE="false") as cluster:
+
+        def token(*ops):
+            return agentstate.mint_token(key, ns=[ns, "admin://global"], ops=ops, ttl_seconds=3_600)
+
+        monkeypatch.setenv("AGENTSTATE_ENDPOINT", cluster.nodes[0].url)
+        monkeypatch.setenv("AGENTSTATE_TOKEN", token("GET", "PUT", "DELETE", "WATCH", "LEASE"))
+        with agentstate.Client(token=token("ADMIN")) as operator:
+            operator.set_settings(ns, {"runs": "protected"})
+        async with serving("langgraph.json", ns) as url, connect(url) as api:
+            thread = await new_thread(api)
+            run = (await api.runs.create(thread, "chat", input=say("gate")))["run_id"]
+            await shop.reaches_gate()
+            await api.runs.cancel(thread, run, action="rollback", wait=True)
+            assert texts(await api.runs.wait(thread, "chat", input=say("next"))) == ["next", "next "]
+            assert (await api.runs.get(thread, run))["status"] == "interrupted"
+            assert await refusal(api.runs.delete(thread, run)) == 403
+            await api.threads.delete(thread)
+            assert await refusal(api.threads.get(thread)) == 404

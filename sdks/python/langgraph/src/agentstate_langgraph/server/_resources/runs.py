@@ -4,8 +4,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any
 
-from agentstate import NotFoundError, PreconditionFailedError, Run, ThreadBusyError
+from agentstate import NotFoundError, PermissionDeniedError, PreconditionFailedError, Run, ThreadBusyError
+from starlette.exceptions import HTTPException
 
+from ..._ids import record_id
 from .._errors import conflict, not_found
 from .._project.graphs import Graph
 from .orders import JOB, Order, job_of, order_of
@@ -17,7 +19,6 @@ from .threads import (
     fields_of_run,
     metadata_of_graph,
     note_of_run,
-    record_id,
     run_object_id,
 )
 
@@ -146,5 +147,10 @@ async def _mark_for_rollback(tenant: Tenant, run: Run) -> bool:
 
 
 async def delete_run(tenant: Tenant, run: Run) -> None:
-    with suppress(NotFoundError):
-        await tenant.objects.delete(run_object_id(run.id))
+    try:
+        with suppress(NotFoundError):
+            await tenant.objects.delete(run_object_id(run.id))
+    except PermissionDeniedError:
+        raise HTTPException(
+            403, "the server may not delete single runs; a protected run goes with its thread"
+        ) from None

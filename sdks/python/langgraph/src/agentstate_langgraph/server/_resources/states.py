@@ -10,12 +10,13 @@ from langgraph.errors import InvalidUpdateError
 from langgraph.types import StateSnapshot, StateUpdate
 from starlette.exceptions import HTTPException
 
+from ..._ids import record_id
 from .._errors import conflict
 from .._json import error_of, jsonable, with_interrupts
 from .._project.graphs import Use, output_of
 from .._users import User
 from .tenants import Tenant
-from .threads import FINISHED, ThreadRecord, queue_id, record_id, run_object_id
+from .threads import FINISHED, ThreadRecord, queue_id, run_object_id
 
 _LOG = logging.getLogger("agentstate")
 _EDIT_LEASE_SECONDS = 15

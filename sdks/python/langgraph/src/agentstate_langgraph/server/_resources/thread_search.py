@@ -8,13 +8,13 @@ from uuid import UUID
 from pydantic import Field
 
 from ..._filters import contains
-from ..._ids import summary_id
+from ..._ids import record_id, summary_id
 from ..._readable_fields import metadata_tags
 from .._users import Filter, User, matches, required_values
 from .orders import Body
 from .states import States, outline_of, statuses_of_runs
 from .tenants import Tenant
-from .threads import THREAD, ThreadRecord, record_id
+from .threads import THREAD, ThreadRecord
 
 _PAGE_THREADS = 200
 _PARALLEL_READS = 16

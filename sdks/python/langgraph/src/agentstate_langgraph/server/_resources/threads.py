@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from agentstate import PreconditionFailedError, StoredObject
 
-from ..._ids import thread_prefix
+from ..._ids import record_id
 from ..._json import json_text
 from ..._readable_fields import metadata_tags
 from .._errors import invalid, not_found
@@ -23,11 +23,6 @@ _TEMPORARY_THREAD = "langgraph.api-temporary-thread"
 _FORMAT = 1
 # An object has at most 64 tags, and a run adds two keys.
 _INDEXED_KEYS = 60
-
-
-def record_id(thread_id: str) -> str:
-    """Sorts after the other objects of the thread, so that a deletion removes it last."""
-    return f"{thread_prefix(thread_id)}~"
 
 
 def queue_id(thread_id: str) -> str:

@@ -8,11 +8,12 @@ from pydantic import Field
 from starlette.responses import Response
 
 from ..._filters import contains
+from ..._ids import record_id
 from .._errors import invalid, not_found
 from .._json import jsonable
 from .._resources.crons import Cron, CronRequest, all_crons, cron_json, cron_of, delete_cron, get_cron, put_cron
 from .._resources.orders import Body
-from .._resources.threads import ThreadRecord, get_thread, record_id
+from .._resources.threads import ThreadRecord, get_thread
 from .._users import Filter, matches
 from .call import Call, page_response, parsed
 from .runs import allow_new_thread, allow_run

@@ -7,10 +7,11 @@ from typing import Any
 from agentstate import Run
 from pydantic import Field
 
+from ..._ids import record_id
 from .._resources.orders import Body
 from .._resources.runs import created_seq_of, runs_of
 from .._resources.tenants import Tenant
-from .._resources.threads import FINISHED, find_thread, record_id
+from .._resources.threads import FINISHED, find_thread
 from .._users import Filter, matches
 from .following import follow, outcome_of
 from .protocol_events import Event, ProtocolEvents

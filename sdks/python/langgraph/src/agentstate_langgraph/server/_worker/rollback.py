@@ -1,12 +1,14 @@
 """Removes the runs that are marked for a rollback. The caller holds the thread's lease, and has not read its state."""
 
-from agentstate import AsyncRunContext
+from contextlib import suppress
 
-from ..._ids import segment, thread_prefix
+from agentstate import AsyncRunContext, PermissionDeniedError
+
+from ..._ids import record_id, segment, thread_prefix
 from ..._maintenance import undo_commits
 from ...saver import AgentStateSaver
 from .._resources.tenants import Tenant
-from .._resources.threads import ThreadRecord, record_id, run_object_id
+from .._resources.threads import ThreadRecord, run_object_id
 from .ledger import EFFECT, RECEIPT
 
 
@@ -30,7 +32,9 @@ async def roll_back(tenant: Tenant, saver: AgentStateSaver, thread: ThreadRecord
             commits = range(first_seq, stored.commit_seq + 1)
             await undo_commits(saver._checkpoints.objects, thread.id, commits, lambda task: task.startswith(EFFECT))
         if stored:
-            await objects.delete(stored.id)
+            # If the namespace protects its runs, the run stays as a cancelled one.
+            with suppress(PermissionDeniedError):
+                await objects.delete(stored.id)
         last_seq = await mark(id, None)
     return last_seq
 
