@@ -1,5 +1,6 @@
 """Threads, crons and the refusals of the API."""
 
+import asyncio
 import secrets
 from datetime import datetime, timezone
 
@@ -142,3 +143,23 @@ async def test_a_rollback_keeps_a_protected_run_and_undoes_its_steps(ns, shop, m
             assert await refusal(api.runs.delete(thread, run)) == 403
             await api.threads.delete(thread)
             assert await refusal(api.threads.get(thread)) == 404
+
+
+@pytest.mark.parametrize("loss", ["rewound", "deleted"])
+async def test_a_run_that_is_taken_away_is_no_success(api, thread, shop, client, ns, loss):
+    before = client.put(ns, {"id": "note", "type": "note", "body": {}}).commit_seq
+    waiting = asyncio.create_task(
+        api.runs.wait(
+            thread,
+            "chat",
+            input=say("gate"),
+        )
+    )
+    await shop.reaches_gate()
+    if loss == "rewound":
+        client.rewind(ns, at_seq=before)
+    else:
+        [run] = await api.runs.list(thread)
+        client.delete(ns, f"runs/run/{run['run_id']}")
+    with pytest.raises(Exception, match=f"RunRemoved: .* {loss}"):
+        await waiting

@@ -14,6 +14,9 @@ _LOST_RUN = {
     "error": "RunFailed",
     "message": "the run has failed outside its graph, for example with its workers; the console has the reason",
 }
+_DELETED = "the run was deleted"
+_REWOUND = "its namespace was rewound"
+"""The ``error`` with which a rewind stops a run."""
 
 
 def outcome_of(status: str, output: Any) -> str:
@@ -27,8 +30,7 @@ async def follow(tenant: Tenant, run_id: str) -> AsyncGenerator[Entry, None]:
     """Yields the entries of a run. The last one has the kind ``end``, with ``outcome``, ``error`` and ``taken_by``."""
     reader = RecordReader()
     error = _LOST_RUN
-    # A run that is deleted, as by a rollback, counts as stopped.
-    end: Mapping[str, Any] = {"status": "stopped"}
+    end: Mapping[str, Any] = {"status": "stopped", "error": _DELETED}
     offset = 0
     events: Any = tenant.runs.events(run_id)
     try:
@@ -48,6 +50,9 @@ async def follow(tenant: Tenant, run_id: str) -> AsyncGenerator[Entry, None]:
     except NotFoundError:
         offset += 1
     outcome = outcome_of(end["status"], end.get("output"))
+    if end["status"] == "stopped" and end.get("error") in (_DELETED, _REWOUND):
+        # Unlike after a cancellation, the values that the client has seen may be gone.
+        outcome, error = "failed", {"error": "RunRemoved", "message": end["error"]}
     data = {"outcome": outcome, "error": error if outcome == "failed" else None, "taken_by": end.get("taken_by")}
     yield Entry(offset, 0, "end", (), data)
 
