@@ -143,6 +143,10 @@ async def test_a_rollback_keeps_a_protected_run_and_undoes_its_steps(ns, shop, m
             assert await refusal(api.runs.delete(thread, run)) == 403
             await api.threads.delete(thread)
             assert await refusal(api.threads.get(thread)) == 404
+        # Trying again doesn't help against a token that lacks an operation.
+        monkeypatch.setenv("AGENTSTATE_TOKEN", token("GET"))
+        async with serving("langgraph.json", ns) as url, connect(url) as api:
+            assert await refusal(api.threads.create()) == 500
 
 
 @pytest.mark.parametrize("loss", ["rewound", "deleted"])

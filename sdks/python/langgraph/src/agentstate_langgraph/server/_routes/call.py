@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, NoReturn, TypeVar
 from uuid import UUID
 
-from agentstate import AgentStateError, ApiError, ConfigurationError
+from agentstate import AgentStateError, ApiError, AuthenticationError, ConfigurationError, PermissionDeniedError
 from langgraph_sdk import Auth
 from pydantic import BaseModel, ValidationError
 from starlette.exceptions import HTTPException
@@ -28,6 +28,7 @@ _LOG = logging.getLogger("agentstate")
 _BODY_BYTES = 16 * 1024 * 1024
 # The client can react to these refusals of AgentState. The others mean that the server is misconfigured or unavailable.
 _PASSED_STATUSES = (400, 409, 413, 429, 451, 507)
+_NEEDS_OPERATOR = (ConfigurationError, AuthenticationError, PermissionDeniedError)
 
 
 class Call:
@@ -131,7 +132,7 @@ def refusal_of(error: Exception, request: Request) -> HTTPException:
     if isinstance(error, ClientDisconnect):
         return HTTPException(400, "the request is incomplete")
     _LOG.error("%s %s has failed", request.method, request.url.path, exc_info=error)
-    if isinstance(error, AgentStateError) and not isinstance(error, ConfigurationError):
+    if isinstance(error, AgentStateError) and not isinstance(error, _NEEDS_OPERATOR):
         return HTTPException(503, "the server can't use its state store; try again later")
     return HTTPException(500, "the request has failed; the server's log has the reason")
 
