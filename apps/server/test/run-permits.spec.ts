@@ -2,6 +2,7 @@
  * Goal: a removal, a rewind and the end of a permit refuse exactly the work that depends on them, and tenants share the
  * limits of pools. Method: requests to a real server.
  */
+import { LIMITS } from '#contracts';
 import { until } from '../../../tools/launcher/until';
 import { ALL, type Claimed, RunsApi, stay } from './runs-api';
 import { KEY, startTestServer, type TestServer } from './test-server';
@@ -15,6 +16,7 @@ beforeAll(async () => {
 beforeEach(() => {
   api = new RunsApi(test, `p${++tests}-a`);
 });
+afterEach(() => jest.restoreAllMocks());
 
 type Fence = { readonly key: string; readonly token: number };
 
@@ -162,13 +164,15 @@ describe('a rate limit', () => {
 });
 
 it('gives a pool the place of a token that has all others', async () => {
+  // An unused pool loses its place after 30 seconds, so a slow machine would never fill 1,024 places.
+  jest.replaceProperty(LIMITS, 'groupPools', 20 as never);
   const greedy = pool().as('greedy', ALL);
   const claim = async (agent: string) =>
     (await greedy.call('POST', 'runs/claim', { owner: 'w', ttl: 9, agent })).status;
   let agents = 0;
   while ((await claim(`job ${agents}`)) !== 429) agents += 1;
   await api.send('a');
-  expect([agents >= 1_000, await pool().claim({ agents: [null, 'chat'] })]).toMatchObject([
+  expect([agents >= 10, await pool().claim({ agents: [null, 'chat'] })]).toMatchObject([
     true,
     [{ run: { id: 'a' } }],
   ]);

@@ -165,6 +165,8 @@ export const LIMITS = {
   placementReplicas: 9,
   /** Regions per placement. */
   placementRegions: 64,
+  /** The different pools that one group serves. Every change of a namespace's runs is compared with each. */
+  groupPools: 1_024,
 } as const;
 
 /** `[A-Za-z0-9][A-Za-z0-9._:/~-]*`, at most {@link LIMITS.namespaceCharacters}. */

@@ -1,6 +1,7 @@
 import {
   agentsOf,
   type ClaimRequest,
+  LIMITS,
   matchesPattern,
   type ServedAgents,
   StateError,
@@ -34,8 +35,6 @@ import { compareAge, type DueQueue, TenantRuns } from './tenant-runs';
 
 /** The namespaces that are examined in one turn of the event loop. */
 const STEP_TENANTS = 128;
-/** Every change of a namespace's runs is compared with each line. */
-const LINES = 1_024;
 /** The namespaces in one list of those with due runs. */
 const DUE_NAMESPACES = 10_000;
 /** A line or a desk without requests is removed after this time. */
@@ -228,10 +227,10 @@ export class RunDesk implements StateFollower {
     const pool = { patterns, agents };
     const known = this.lines.get(keyOfPool(pool));
     if (known) return known;
-    if (this.lines.size >= LINES && !this.makeRoom(owner))
+    if (this.lines.size >= LIMITS.groupPools && !this.makeRoom(owner))
       throw new StateError(
         'rate_limited',
-        `Workers with ${LINES} different patterns, tokens or sets of agents already serve this group. Let more workers share the same ones.`,
+        `Workers with ${LIMITS.groupPools} different patterns, tokens or sets of agents already serve this group. Let more workers share the same ones.`,
         { retry_after: 1 },
       );
     this.examineTouched(Infinity);
