@@ -103,10 +103,12 @@ describe('a message during an answer', () => {
 
   it('is shown with its answer after a reload and a takeover', async () => {
     const app = start();
-    await send(app, 'One');
+    const id = await send(app, 'One');
     await send(app, 'Left ... right', 'second');
     const shutDown = app.worker({}, { steering: true });
     await until(() => expect(app.modelCalls).toHaveLength(1));
+    // The model's call can precede the commit that puts the message into the output.
+    for await (const { data } of app.runs.events(id)) if (JSON.stringify(data).includes('Left ...')) break;
     const page = app.followingPage();
     await page.shows('user: One', 'user: Left ... right', 'assistant: Left');
     await shutDown();
