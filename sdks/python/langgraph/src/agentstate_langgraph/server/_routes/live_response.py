@@ -22,7 +22,7 @@ def server_sent(event: str, data: Any, id: object) -> str:
 
 
 class LiveResponse(Response):
-    """Unlike Starlette's ``StreamingResponse``, it tells a client that has left from a server that stops."""
+    """Unlike Starlette's ``StreamingResponse``, it distinguishes a client's disconnect from a server's shutdown."""
 
     def __init__(
         self,

@@ -164,7 +164,7 @@ class Recorder(AttemptCallbacks):
             return {**chunk, "payload": self._visible("checkpoints", chunk["payload"])}
         if mode != "checkpoints":
             return chunk
-        # A config also has the user, who may have credentials.
+        # A config also has the user object, which may contain credentials.
         checkpoint, parent = address_of(chunk["config"]), address_of(chunk["parent_config"])
         return {
             **chunk,
