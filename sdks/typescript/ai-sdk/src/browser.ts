@@ -59,6 +59,8 @@ export class AgentStateTransport<
   private unasked: Loaded['unasked'];
   /** Whether an outage has ended a response since the last load. `regenerate` then resumes it, because its answer can be sound. */
   private wasCut = false;
+  /** The position of the loaded messages, while the transport resumes their answer. */
+  private resumedAt: number | undefined;
 
   constructor(options: AgentStateTransportOptions = {}) {
     super(options);
@@ -66,6 +68,12 @@ export class AgentStateTransport<
       const response = await (options.fetch ?? fetch)(url, request);
       if (request?.method === 'POST') this.wasQueued = response.headers.has(QUEUED_HEADER);
       return response;
+    };
+    this.prepareReconnectToStreamRequest = ({ id }) => {
+      const since = this.resumedAt;
+      return since === undefined
+        ? {}
+        : { api: this.urlOf(`${encodeURIComponent(id)}/stream?since=${since}`) };
     };
   }
 
@@ -203,7 +211,7 @@ export class AgentStateTransport<
         // A result can have waited in the page for an approval that an operator has given since.
         const isReleased = (one: Message): boolean => this.unsentOf(one).length > 0 && this.isResponded(one);
         if (this.unasked?.length && !this.failed && chat.messages.some(isReleased)) await chat.sendMessage();
-        else if (this.needsStream(chat, stored)) await chat.resumeStream();
+        else if (this.needsStream(chat, stored)) await this.resume(chat, stored);
         if (chat.status === 'error' && !isCurrent) await pause();
       } catch (error) {
         if (APICallError.isInstance(error) && !error.isRetryable) throw error;
@@ -211,6 +219,11 @@ export class AgentStateTransport<
         if (!signal.aborted) await pause();
       }
     }
+  }
+
+  private async resume(chat: FollowedChat<Message>, { position }: Loaded): Promise<void> {
+    this.resumedAt = position;
+    await chat.resumeStream().finally(() => (this.resumedAt = undefined));
   }
 
   /** Returns the calls whose results the page has, and the route lacks. */
@@ -302,8 +315,12 @@ export class AgentStateTransport<
     return result;
   }
 
+  private urlOf(path: string): string {
+    return path.startsWith('?') ? this.api + path : this.api.replace(/\/?$/, `/${path}`);
+  }
+
   private async request(method: string, path: string, signal?: AbortSignal): Promise<Response> {
-    const url = path.startsWith('?') ? this.api + path : this.api.replace(/\/?$/, `/${path}`);
+    const url = this.urlOf(path);
     const [headers, credentials] = [await resolved(this.headers), await resolved(this.credentials)];
     const response = await this.fetch(url, { method, headers, credentials, signal });
     if (response.ok) return response;

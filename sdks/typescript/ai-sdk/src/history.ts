@@ -180,6 +180,11 @@ export class History {
     return joinedCountOf(run, head) > 0 ? head?.joined?.runId : undefined;
   }
 
+  /** Whether a turn was stored after this commit position. */
+  hasChangedSince(position: number): Promise<boolean> {
+    return this.transact(undefined, (log) => Promise.resolve((log.head?.commit_seq ?? 0) > position));
+  }
+
   head(): Promise<Head | undefined> {
     return this.transact<Head | undefined>(undefined, (log) => Promise.resolve(log.head?.body));
   }

@@ -140,7 +140,9 @@ class Route {
       throw new Refusal(404, 'The chat does not have this file.');
     }
     if (action === 'read')
-      return stream ? this.resume(request, history) : this.load(request, history, chatId, searchParams);
+      return stream
+        ? this.resume(request, history, positionIn(searchParams, 'since'))
+        : this.load(request, history, chatId, searchParams);
     if (action === 'delete') {
       await history.delete();
     } else {
@@ -188,11 +190,7 @@ class Route {
     query: URLSearchParams,
   ): Promise<Response> {
     const objects = this.client.namespace(this.namespace);
-    const [after, since] = ['after', 'since'].map((name) => {
-      const value = query.get(name);
-      if (value === null || /^\d{1,15}$/.test(value)) return value === null ? undefined : Number(value);
-      throw new Refusal(400, `"${name}" is invalid. Pass the position of a response.`);
-    });
+    const [after, since] = [positionIn(query, 'after'), positionIn(query, 'since')];
     const headers = after === undefined ? UNCACHED : { ...UNCACHED, ...LAST_ON_CONNECTION };
     if (after !== undefined) {
       const timeout = new AbortController();
@@ -212,10 +210,15 @@ class Route {
     return Response.json({ ...(await history.state(since)), position }, { headers });
   }
 
-  private async resume(request: Request, history: History): Promise<Response> {
+  /** A page whose messages are outdated gets no stream, because it would lack the end of an earlier answer. */
+  private async resume(request: Request, history: History, since: number | undefined): Promise<Response> {
     const [current] = await history.unfinished();
-    if (current)
-      return this.stream(request, history, { runId: current.id, joined: await history.lastJoined(current) });
+    if (current) {
+      const joined = await history.lastJoined(current);
+      if (since !== undefined && (await history.hasChangedSince(since)))
+        return new Response(null, { status: 204, headers: UNCACHED });
+      return this.stream(request, history, { runId: current.id, joined });
+    }
     const errorText = (await history.read()).head?.error;
     if (errorText !== undefined) return chunkResponse({ type: 'error', errorText });
     return new Response(null, { status: 204, headers: UNCACHED });
@@ -340,4 +343,11 @@ function refuseMessage(error: unknown): never {
   if (error instanceof InvalidRequestError)
     throw new Refusal(400, 'The message cannot be stored. Simplify its metadata.');
   throw error;
+}
+
+function positionIn(query: URLSearchParams, name: string): number | undefined {
+  const value = query.get(name);
+  if (value === null) return undefined;
+  if (/^\d{1,15}$/.test(value)) return Number(value);
+  throw new Refusal(400, `"${name}" is invalid. Pass the position of a response.`);
 }

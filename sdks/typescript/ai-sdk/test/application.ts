@@ -148,8 +148,12 @@ export class Application {
     });
   }
 
-  followingPage(onRefusal?: (error: Error) => void, options: ChatInit<UIMessage> = {}): Page {
-    const transport = new AgentStateTransport({ api: API, fetch: this.fetch });
+  followingPage(
+    onRefusal?: (error: Error) => void,
+    options: ChatInit<UIMessage> = {},
+    fetch = this.fetch,
+  ): Page {
+    const transport = new AgentStateTransport({ api: API, fetch });
     const page = new Page({ transport, sendAutomaticallyWhen: transport.hasResponses, ...options });
     this.ending.signal.addEventListener('abort', transport.follow(page, onRefusal));
     return page;

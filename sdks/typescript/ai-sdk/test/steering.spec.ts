@@ -103,12 +103,10 @@ describe('a message during an answer', () => {
 
   it('is shown with its answer after a reload and a takeover', async () => {
     const app = start();
-    const id = await send(app, 'One');
+    await send(app, 'One');
     await send(app, 'Left ... right', 'second');
     const shutDown = app.worker({}, { steering: true });
     await until(() => expect(app.modelCalls).toHaveLength(1));
-    // The model's call can precede the commit that puts the message into the output.
-    for await (const { data } of app.runs.events(id)) if (JSON.stringify(data).includes('Left ...')) break;
     const page = app.followingPage();
     await page.shows('user: One', 'user: Left ... right', 'assistant: Left');
     await shutDown();
@@ -117,6 +115,36 @@ describe('a message during an answer', () => {
     await expectStored(app, page);
     expect(linesOf(page.messages)).toEqual(['user: One', 'user: Left ... right', 'assistant: Left right']);
   });
+
+  it.each([
+    ['that has taken it', true],
+    ['before it', false],
+  ])(
+    'is shown behind an answer %s, which ends between the load and the stream of a page',
+    async (_, steering) => {
+      const app = start();
+      await send(app, 'One @slow | two', 'first');
+      app.worker({}, { steering });
+      await until(() => expect(app.toolCalls).toContain('slow'));
+      await send(app, 'Left ... right', 'second');
+      const answered = steering
+        ? 'assistant: One [slow output-available]'
+        : 'assistant: One [slow output-available] two';
+      const lines = ['user: One @slow | two', answered, 'user: Left ... right'];
+      let hasEnded = false;
+      const fetch: Application['fetch'] = async (url, init) => {
+        if (!hasEnded && (url as string).includes('/stream')) {
+          hasEnded = true;
+          app.open();
+          app.close();
+          await until(() => expect(app.modelCalls).toContain('Left ... right'));
+          await until(async () => expect(linesOf((await app.read()).messages).slice(0, 3)).toEqual(lines));
+        }
+        return app.fetch(url, init);
+      };
+      await app.followingPage(undefined, {}, fetch).shows(...lines, 'assistant: Left');
+    },
+  );
 
   it('gets its own result of a browser tool with a repeated call id', async () => {
     const app = start();
