@@ -65,7 +65,10 @@ function readEvents(
   upTo: number,
   after?: number,
 ): Promise<readonly ReceivedEvent[]> {
-  return readWatch(new Client(node.url, ns), { search: FROM_FIRST, after }, ({ id }) => Number(id) >= upTo);
+  const isLast = ({ id }: ReceivedEvent): boolean => Number(id) >= upTo;
+  return until(`${node.name} to be current`, () =>
+    readWatch(new Client(node.url, ns), { search: FROM_FIRST, after }, isLast).catch(unlessNotReady),
+  );
 }
 
 function changeOf({ type, id = '', reason, object }: WatchEvent): ChangeEvent {
@@ -146,9 +149,7 @@ export async function checkResumes(cluster: Cluster, ns: string): Promise<readon
       const node = nodes[at % nodes.length]!;
       const after = history[at]!.commitSeq;
       const reached = history[Math.min(at + RESUMED_CHANGES, history.length - 1)]!.commitSeq;
-      const events = await until('a current node', () =>
-        readEvents(node, ns, reached, after).catch(unlessNotReady),
-      );
+      const events = await readEvents(node, ns, reached, after);
       const stream = { ns, filter: {}, from: after + 1, initial: false, events, reached };
       for (const fault of checkWatchStream(stream, history))
         faults.push(`resumed after ${after} at ${node.name}: ${fault}`);

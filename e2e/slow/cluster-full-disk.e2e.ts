@@ -40,6 +40,7 @@ describe('a cluster in which one disk is full', () => {
     async () => {
       const options = {
         nodes: 3,
+        hasDirectLinks: true,
         environment: { WAL_SEGMENT_BYTES: `${SEGMENT_BYTES}` },
         dataDir: (name: string) => (name === SMALL ? folder : undefined),
       };
