@@ -133,7 +133,8 @@ describe.each(['typescript', 'async', 'sync'] as const)(`with the %s worker (see
           const [, heldBack] = (options.version && DIVERGENCE.exec(text)) || [];
           if (heldBack)
             return worker.sightings.some(({ error }) => error.startsWith(`${heldBack} is down (`));
-          return text.includes(' is down (') || (isKilled && text.includes('died'));
+          // A shutdown can cut off the response to a claim, and the server then counts a death.
+          return text.includes(' is down (') || (signal !== undefined && text.includes('died'));
         };
         const found = [
           ...repeatedEffects(log, chain),
