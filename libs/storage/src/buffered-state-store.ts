@@ -9,6 +9,7 @@ import {
   type WriteSet,
 } from '#state-machine';
 import { DerivedScan, type Row } from './derived-scan';
+import { ExpiryFront } from './expiry-front';
 import type { BackgroundWriter } from './write-thread';
 
 /**
@@ -44,6 +45,11 @@ export class BufferedStateStore implements StateStore {
   private timer: NodeJS.Timeout | undefined;
   private writtenMs = -Infinity;
   private isClosed = false;
+  /** It is here because the layers below don't see the batches of the other thread. */
+  private readonly expiryFront = new ExpiryFront((range) => {
+    for (const [key] of this.scanAll({ ...range, limit: 1 })) return key;
+    return undefined;
+  });
 
   constructor(
     private readonly store: StateStore,
@@ -56,6 +62,11 @@ export class BufferedStateStore implements StateStore {
   }
 
   scan(range: KeyRange): Iterable<Row> {
+    const narrowed = this.isClosed ? range : this.expiryFront.narrow(range);
+    return narrowed ? this.scanAll(narrowed) : [];
+  }
+
+  private scanAll(range: KeyRange): Iterable<Row> {
     return scanWith(this.collected, range, (wider) =>
       scanWith(this.batch, wider, (widest) => this.store.scan(widest)),
     );
@@ -74,6 +85,7 @@ export class BufferedStateStore implements StateStore {
 
   /** Throws the error of an earlier batch until that batch is stored. */
   write(writes: WriteSet): void {
+    this.expiryFront.note(writes);
     const rows = writes.puts.length + writes.deletes.length;
     let bytes = 0;
     for (const row of writes.puts) bytes += row[1].length;
@@ -99,8 +111,12 @@ export class BufferedStateStore implements StateStore {
 
   *writeInSteps(writes: WriteSet, wake: () => void): Generator<'working' | 'waiting', void, void> {
     this.storeAll();
-    if (this.store.writeInSteps) yield* this.store.writeInSteps(writes, wake);
-    else this.store.write(withLabelRows(writes));
+    try {
+      if (this.store.writeInSteps) yield* this.store.writeInSteps(writes, wake);
+      else this.store.write(withLabelRows(writes));
+    } finally {
+      this.expiryFront.note(writes);
+    }
   }
 
   async flush(): Promise<void> {
