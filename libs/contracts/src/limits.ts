@@ -135,7 +135,7 @@ export const LIMITS = {
   triggerFilters: 100,
   /** Size of the definition of a trigger, as JSON. Each firing stores it again. */
   triggerBytes: 65_536,
-  /** Firings in one command. The commits of other clients wait for it. */
+  /** The most firings in one command. The commits of other clients wait for it. */
   triggerFirings: 16,
   /** The highest count of the missed times of a schedule. */
   triggerMissed: 1_000,

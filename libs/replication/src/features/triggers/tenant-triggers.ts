@@ -1,10 +1,11 @@
-import { countFirings, type Firing, type FireTriggers, LIMITS, StateError } from '#contracts';
+import { countFirings, type Firing, type FireTriggers, StateError } from '#contracts';
 import { isRewinding, nameOfNumber, readNamespace, readTrigger } from '#state-machine';
 import { unlessRejected } from '../../errors';
 import type { Replica } from '../../group/replica';
 import type { Pass } from '../../jobs/pass';
 import { submitStep } from '../../jobs/steps';
 import type { Clock } from '../../ports';
+import { FiringLimit } from './firing-limit';
 import { TenantFilters } from './tenant-filters';
 import { TenantSchedules } from './tenant-schedules';
 
@@ -18,6 +19,7 @@ export class TenantTriggers {
   readonly schedules: TenantSchedules;
   readonly filters: TenantFilters;
   pausedUntilMs = 0;
+  private readonly limit = new FiringLimit();
   /** Set from a refusal by the quota on. Until a command passes, each has one firing, so that all room is used. */
   private fullSinceMs: number | undefined;
   /** Schedules and filters take turns, so that neither starves the other. */
@@ -53,7 +55,7 @@ export class TenantTriggers {
       return true;
     }
     try {
-      const limit = this.fullSinceMs === undefined ? LIMITS.triggerFirings : 1;
+      const limit = this.fullSinceMs === undefined ? this.limit.count : 1;
       const ofSchedules = (): readonly Firing[] => this.schedules.find(reader, nowMs, limit, pass.tolerate);
       const ofFilters = (): readonly Firing[] => this.filters.find(reader, namespace, nowMs, limit);
       const [first, second] = this.prefersSchedules ? [ofSchedules, ofFilters] : [ofFilters, ofSchedules];
@@ -70,8 +72,12 @@ export class TenantTriggers {
 
   private async fire(ns: string, action: FireTriggers, nowMs: number): Promise<void> {
     try {
+      const startMs = this.clock.monotonicMs();
       await this.submit(ns, action, nowMs);
-      if (countFirings(action) > 0) this.fullSinceMs = undefined;
+      const count = countFirings(action);
+      if (count === 0) return;
+      this.fullSinceMs = undefined;
+      this.limit.record(count, this.clock.monotonicMs() - startMs);
     } catch (error) {
       if (!(error instanceof StateError) || error.code !== 'quota_exceeded') throw error;
       const isFirstRefusal = this.fullSinceMs === undefined;
