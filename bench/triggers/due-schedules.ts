@@ -10,7 +10,7 @@ const CONCURRENCY = 64;
 const CHAT_PAUSE_MS = 200;
 /** The time to store all schedules is estimated from so many, and extended by a margin. */
 const TRIAL_SCHEDULES = 5_000;
-const MARGIN = { factor: 1.5, ms: 5_000 };
+const MARGIN = { factor: 1.3, ms: 5_000 };
 /** If no schedule starts its run for this long, the others count as lost. */
 const PATIENCE_MS = 60_000;
 const DAY_MS = 86_400_000;
@@ -52,6 +52,7 @@ export async function dueSchedules(
   { schedules }: { readonly schedules: number },
 ): Promise<string[][]> {
   const trial = Math.min(schedules, TRIAL_SCHEDULES);
+  await storeSchedules(cluster, 'warm-up', trial, Date.now() + DAY_MS / 2);
   const trialMs = await storeSchedules(cluster, 'trial', trial, Date.now() + DAY_MS / 2);
   const leadMs = (trialMs / trial) * schedules * MARGIN.factor + MARGIN.ms;
   const dueMs = Math.ceil((Date.now() + leadMs) / 1_000) * 1_000;
