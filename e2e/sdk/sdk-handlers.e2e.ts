@@ -8,7 +8,7 @@ import { unpackSdks } from '../launcher/released-sdks';
 import { type Effect, RunWorker } from '../launcher/run-workers';
 
 const SEED = Number(process.env['HANDLERS_SEED'] ?? 1);
-const HANDLERS = Number(process.env['HANDLERS'] ?? 12);
+const HANDLERS = Number(process.env['HANDLERS'] ?? 8);
 const REPLACEMENTS = Math.ceil(HANDLERS / 4);
 
 const scratch = new Scratch();

@@ -8,6 +8,8 @@ import { RunWorker } from '../launcher/run-workers';
 
 const NS = 'agent://support';
 const SEED = Number(process.env['RUNS_SEED'] ?? 1);
+/** With a given seed, each fault meets a worker of each language. */
+const IS_FULL = process.env['RUNS_SEED'] !== undefined;
 /** As many as the three workers have slots, so that each of them gets runs. */
 const THREADS = 9;
 const WORDS = Array.from({ length: 30 }, (_, at) => `word ${at}`);
@@ -69,10 +71,12 @@ test(`runs keep their promises during faults (seed ${SEED})`, async () => {
       await start('async'),
       await start('sync'),
     ];
+    const oneEach = { kill: blocking, freeze: typescript, cut: asynchronous };
     const rounds = (['kill', 'freeze', 'cut'] as const)
-      .flatMap((fault) =>
-        [typescript, random(2) === 0 ? asynchronous : blocking].map((victim) => ({ fault, ...victim })),
-      )
+      .flatMap((fault) => {
+        const victims = IS_FULL ? [typescript, random(2) === 0 ? asynchronous : blocking] : [oneEach[fault]];
+        return victims.map((victim) => ({ fault, ...victim }));
+      })
       .map((round) => ({ ...round, place: random(1_000) }))
       .sort((a, b) => a.place - b.place);
 

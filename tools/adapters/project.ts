@@ -20,6 +20,14 @@ export const NPM_INSTALL = [
   '--save-exact',
 ];
 
+/**
+ * Patterns for the names of test files that repeat an adapter's features in pools, in other processes, or beside other
+ * implementations. The gate leaves them to the checks `langgraph/matrix` and `served-agents`.
+ */
+export const OMITTED_FILES = process.env['WITHOUT_VARIATIONS']
+  ? ['*copy*', '*deepagents*', '*differential*', '*official?stores*', '*pools*', '*processes*', '*replicas*']
+  : [];
+
 export const SDKS = {
   ts: { folder: 'sdks/typescript', manifest: 'package.json' },
   python: { folder: 'sdks/python', manifest: 'pyproject.toml' },

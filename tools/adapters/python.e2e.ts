@@ -2,13 +2,14 @@ import { readdir } from 'node:fs/promises';
 import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
 import { moduleOf, otherPrograms, ownPrograms } from './documents';
-import { adapters, DEADLINE_MS, Project } from './project';
+import { adapters, DEADLINE_MS, OMITTED_FILES, Project } from './project';
 import { interpreter, pinsOf, PYTHON, SDKS, SUPPORTED, uv } from './python-environment';
 
 const TEST_TOOLS = ['pytest==9.2.0', 'pytest-asyncio==1.5.0', 'mypy==2.5.0'];
 const PYTEST = [
   ...['-m', 'pytest', '--quiet', '--tb=short', '--asyncio-mode=auto'],
   '--override-ini=asyncio_default_fixture_loop_scope=function',
+  ...OMITTED_FILES.map((pattern) => `--ignore-glob=*/test_${pattern}.py`),
 ];
 const NEWEST = SUPPORTED.map(interpreter).findLast(Boolean) ?? 'python3';
 

@@ -3,13 +3,14 @@ import path from 'node:path';
 import { Scratch } from '../launcher/scratch';
 import { ownPrograms } from './documents';
 import { installNode, load, pinsOf, resetManifest, SDKS } from './node-environment';
-import { adapters, DEADLINE_MS, NPM_INSTALL, Project, ROOT } from './project';
+import { adapters, DEADLINE_MS, NPM_INSTALL, OMITTED_FILES, Project, ROOT } from './project';
 
 const OLDEST_NODE = '20.19.0';
 const TEST_TOOLS = ['vitest@4.1.12', '@types/node@20.19.43'];
 const VITEST = [
   ...['node_modules/vitest/vitest.mjs', 'run', '--globals', '--dir=test'],
   ...['--reporter=dot', '--reporter=junit', '--testTimeout=240000', '--hookTimeout=240000'],
+  ...OMITTED_FILES.map((pattern) => `--exclude=**/${pattern}.spec.ts`),
 ];
 
 jest.setTimeout(DEADLINE_MS);

@@ -53,10 +53,10 @@ const taken = [];
  * Like `jest`, without the files of earlier calls. The last patterns match all files, so each belongs to exactly one check.
  * @type {typeof jest}
  */
-function tests(files) {
+function tests(files, variables = '') {
   const others = taken.map((earlier) => `(?!${earlier}$)`).join('');
   taken.push(files);
-  return jest(others + files);
+  return jest(others + files, variables);
 }
 
 /** @type {(name: string, project: string) => string} */
@@ -113,17 +113,17 @@ export const CHECKS = [
   { name: 'python/tests', set: 'gate', seconds: 130, command: `${PYTHON_SDK} package ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
   { name: 'sim', set: 'gate', seconds: 50, command: `${SIMULATOR} --distant --seeds 2` },
   { name: 'tenants', set: 'gate', seconds: 30, command: `${SIMULATOR} --tenants --seeds 2 --steps 15000` },
-  { name: 'triggers', set: 'gate', seconds: 30, command: `${SIMULATOR} --triggers --seeds 4 --steps 10000` },
-  { name: 'full-disks', set: 'gate', seconds: 30, command: `${SIMULATOR} --full-disks --seeds 6` },
-  { name: 'storage/three', set: 'gate', seconds: 200, command: `${SMALL_MONTH} --rows three` },
+  { name: 'triggers', set: 'gate', seconds: 30, command: `${SIMULATOR} --triggers --seeds 2 --steps 10000` },
+  { name: 'full-disks', set: 'gate', seconds: 30, command: `${SIMULATOR} --full-disks --seeds 3` },
 
   // Repetitions under other conditions.
   { name: 'storage/one', set: 'all', seconds: 200, command: `${SMALL_MONTH} --rows one` },
+  { name: 'storage/three', set: 'all', seconds: 200, command: `${SMALL_MONTH} --rows three` },
   { name: 'containers', set: 'full', seconds: 370, command: 'timeout --kill-after=2m 20m bash deploy/test/compose.sh', needs: ['curl', 'git', 'openssl'] },
   { name: 'langgraph/matrix', set: 'full', seconds: 600, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'FULL_MATRIX=1').command} -t 'langgraph tests'`, isSuite: true, needs: ['postgres', 'python'] },
   { name: 'langgraph/page', set: 'all', seconds: 60, ...tests('tools/adapters/langgraph-page.e2e.ts'), needs: ['chromium', 'python'] },
   { name: 'langgraph/server', set: 'all', seconds: 120, ...tests('tools/adapters/langgraph-server.e2e.ts'), needs: ['chromium', 'python'] },
-  { name: 'served-agents', set: 'full', seconds: 900, isSuite: true, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'ALL_STEPS=1').command} -t '(ai-sdk|openai-agents|pydantic-ai) tests'`, needs: ['postgres', 'python'] },
+  { name: 'served-agents', set: 'full', seconds: 1100, isSuite: true, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'ALL_STEPS=1').command} -t '/(?!langgraph)[^ ]+ tests'`, needs: ['postgres', 'python'] },
   { name: 'installation/npm', set: 'all', seconds: 800, ...tests('tools/adapters/npm-installation.e2e.ts'), needs: ['chromium', 'git'] },
   { name: 'installation/next', set: 'all', seconds: 300, ...tests('tools/adapters/ai-sdk.e2e.ts'), needs: ['chromium', 'git'] },
   { name: 'installation/pip', set: 'all', seconds: 800, ...tests('tools/adapters/pip-installation.e2e.ts'), needs: ['chromium', 'git', 'python'] },
@@ -140,6 +140,7 @@ export const CHECKS = [
   { name: 'seeds/full-disks', set: 'all', seconds: 200, command: `${SIMULATOR} --seed ${SEED} --seeds 48 --full-disks` },
   { name: 'seeds/chaos', set: 'all', seconds: 130, ...jest('e2e/slow/cluster-chaos.e2e.ts', `SEED=${SEED} CHAOS_ROUNDS=3`) },
   { name: 'seeds/handlers', set: 'all', seconds: 200, ...jest('e2e/sdk/sdk-handlers.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
+  { name: 'seeds/runs', set: 'all', seconds: 450, ...jest('e2e/slow/runs.e2e.ts', `RUNS_SEED=${SEED}`), needs: ['python'] },
   { name: 'seeds/errors', set: 'all', seconds: 120, ...jest('e2e/sdk/sdk-handler-errors.e2e.ts', `HANDLERS_SEED=${SEED} HANDLERS=48`), needs: ['python'] },
   { name: 'seeds/replays', set: 'all', seconds: 40, ...jest('e2e/sdk/sdk-replay-machines.e2e.ts', `REPLAYS_SEED=${SEED} REPLAYS=2000`), needs: ['python'] },
   { name: 'seeds/damage', set: 'all', seconds: 240, ...jest('e2e/slow/disk-damage.e2e.ts', `DAMAGE_SEEDS=1,3-7,13,37,${SEED}-${SEED + 14}`) },
@@ -151,6 +152,8 @@ export const CHECKS = [
   { name: 'faults/clients', set: 'all', seconds: 330, ...tests('e2e/slow/(stream-clients|watch-faults|work).e2e.ts'), needs: ['nats-server', 'python'] },
   { name: 'faults/workers', set: 'all', seconds: 240, ...tests('e2e/slow/many-workers.e2e.ts') },
   { name: 'simulations/long', set: 'all', seconds: 200, ...tests('libs/testkit/src/simulator/(regional-simulation|distant-watches|home-regions|lease-reads).spec.ts') },
+  { name: 'simulations/many', set: 'all', seconds: 700, ...tests('(libs/testkit/src/simulator/(making-room|pattern-.*|reopening|snapshot-crash)|.*/budget.property).spec.ts') },
+  { name: 'simulations/coverage', set: 'all', seconds: 120, ...jest('libs/testkit/src/simulator/simulation.spec.ts', 'SEEDS=10') },
   { name: 'upgrade', set: 'all', seconds: 160, ...tests('e2e/release/rolling-upgrade.e2e.ts'), needs: ['git', 'python'] },
   { name: 'docs', set: 'all', seconds: 370, ...tests('tools/docs/.*.e2e.ts'), needs: ['curl', 'nats-server', 'openssl', 'python'] },
   ...RELEASES.flatMap(checksOf),
@@ -159,14 +162,16 @@ export const CHECKS = [
   { name: 'more/cluster', alias: 'e2e', set: 'all', seconds: 400, ...tests('e2e/(cluster/(cluster-(membership|rolling)|.*-versions)|regions/(regions-.*|nats-regions)|node/shards).e2e.ts'), needs: ['nats-server', 'openssl'] },
   { name: 'more/objects', alias: 'e2e', set: 'all', seconds: 440, ...tests('e2e/objects/(export-import|field-indexes|forks|many-objects|streams-conformance).e2e.ts') },
   { name: 'more/restore', alias: 'e2e', set: 'all', seconds: 500, ...tests('e2e/restore/(backup-(choices|faults)|dump|kubernetes-restore|restore-(bad-input|crash|positions|survivor)).e2e.ts') },
+  { name: 'more/losses', alias: 'e2e', set: 'all', seconds: 800, ...tests('e2e/restore/(backup-(histories|mistreated)|checkpoints|reopen|restore-removals).e2e.ts'), needs: ['go'] },
+  { name: 'more/node', alias: 'e2e', set: 'all', seconds: 300, ...tests('e2e/(node/(background-jobs|nest-enhancers|running-out|wrong-clock)|examples/tenants).e2e.ts'), needs: ['openssl', 'python'] },
   { name: 'more/watch', alias: 'e2e', set: 'all', seconds: 140, ...tests('e2e/watch/(feed|live-queries|nats-credentials|watch-far).e2e.ts'), needs: ['nats-server', 'openssl'] },
   { name: 'more/clients', alias: 'e2e', set: 'all', seconds: 340, ...tests('e2e/(console/console-.*|examples/support-chat|mcp/mcp-(conformance|embeddings)|auth/oidc).e2e.ts'), needs: ['chromium', 'openssl'] },
 
   // Tests of whole processes.
   { name: 'smoke', set: 'test', seconds: 50, ...tests('e2e/(node/single-node|cluster/cluster-commands).e2e.ts'), uses: ['nats-server'] },
-  { name: 'adapters/python', alias: 'adapter-lint', set: 'gate', seconds: 1400, ...tests('tools/adapters/python.e2e.ts'), needs: ['postgres', 'python'] },
-  { name: 'adapters/typescript', alias: 'adapter-lint', set: 'gate', seconds: 900, ...tests('tools/adapters/typescript.e2e.ts'), needs: ['postgres'] },
-  { name: 'backup', set: 'gate', seconds: 450, ...tests('e2e/restore/backup(-histories|-mistreated)?.e2e.ts'), needs: ['go'] },
+  { name: 'adapters/python', alias: 'adapter-lint', set: 'gate', seconds: 1100, ...tests('tools/adapters/python.e2e.ts', 'WITHOUT_VARIATIONS=1'), needs: ['postgres', 'python'] },
+  { name: 'adapters/typescript', alias: 'adapter-lint', set: 'gate', seconds: 1100, ...tests('tools/adapters/typescript.e2e.ts', 'WITHOUT_VARIATIONS=1'), needs: ['postgres'] },
+  { name: 'backup', set: 'gate', seconds: 90, ...tests('e2e/restore/backup.e2e.ts'), needs: ['go'] },
   { name: 'faults/short', set: 'gate', seconds: 290, ...tests('e2e/slow/.*.e2e.ts'), needs: ['python'] },
   { name: 'e2e/cluster', set: 'gate', seconds: 260, ...tests('e2e/(cluster|regions|watch)/.*.e2e.ts'), needs: ['nats-server'] },
   { name: 'e2e/objects', set: 'gate', seconds: 290, ...tests('e2e/(objects|restore)/.*.e2e.ts') },
@@ -175,7 +180,7 @@ export const CHECKS = [
   { name: 'e2e/other', set: 'gate', seconds: 650, ...tests('.*.e2e.ts'), needs: ['chromium', 'nginx', 'openssl'] },
 
   // Tests in one process. The slow ones take about ten seconds or more.
-  { name: 'simulations/short', set: 'gate', seconds: 1500, ...tests('(libs/testkit/src/simulator/.*|.*.fuzz|.*.property).spec.ts') },
+  { name: 'simulations/short', set: 'gate', seconds: 550, ...tests('(libs/testkit/src/simulator/.*|.*.fuzz|.*.property).spec.ts') },
   { name: 'slow-unit', set: 'gate', seconds: 140, ...tests('(apps/server/test/(hardening|stream-text|data-folder|tls|starting)|.*/remote-history|libs/wal/src/damage).spec.ts'), needs: ['openssl'] },
   { name: 'unit', set: 'test', seconds: 1140, ...tests('.*.spec.ts'), uses: ['openssl', 'zsh'] },
 ];

@@ -6,7 +6,7 @@ import { simulate, type SimulationOutcome } from './simulate';
  * from one seed (`npm run sim` runs many more). `e2e/slow/planted-bugs.e2e.ts` shows that the checks can fail.
  */
 const FIRST_SEED = Number(process.env['SEED'] ?? 1);
-const SEEDS = Number(process.env['SEEDS'] ?? 10);
+const SEEDS = Number(process.env['SEEDS'] ?? 3);
 const STEPS = 10_000;
 const NO_RUNS = { doneRuns: 0, resumedRuns: 0, disturbedRuns: 0 };
 
