@@ -96,8 +96,8 @@ const checksOf = ({ name, onlyManual }) =>
 /** @type {Check[]} */
 // prettier-ignore
 export const CHECKS = [
-  { name: 'format', set: 'static', seconds: 120, command: `${BIN}/prettier --check --cache .` },
-  { name: 'lint', set: 'static', seconds: 340, command: `${BIN}/eslint . --max-warnings=0 ${LINT_CACHE}` },
+  { name: 'format', set: 'static', seconds: 250, command: `${BIN}/prettier --check --cache .` },
+  { name: 'lint', set: 'static', seconds: 600, command: `${BIN}/eslint . --max-warnings=0 ${LINT_CACHE}` },
   { name: 'types/source', set: 'static', seconds: 80, command: types('source', 'tsconfig.source.json') },
   { name: 'types/console', set: 'static', seconds: 30, command: types('console', 'apps/console') },
   { name: 'imports', set: 'static', seconds: 30, command: cruise('imports', 'apps libs sdks/typescript/client bench e2e tools') },
@@ -107,10 +107,10 @@ export const CHECKS = [
   { name: 'shell', set: 'gate', seconds: 5, command: 'tools/lint/scripts.sh shell', needs: ['git', 'shellcheck'] },
   { name: 'workflows', set: 'gate', seconds: 5, command: 'go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12', needs: ['go', 'shellcheck'] },
   { name: 'audit', set: 'gate', seconds: 5, command: 'node tools/packages/audit.mjs' },
-  { name: 'helm', set: 'gate', seconds: 170, command: 'bash deploy/test/helm.sh', needs: ['go', 'promtool', 'python'] },
+  { name: 'helm', set: 'gate', seconds: 300, command: 'bash deploy/test/helm.sh', needs: ['go', 'promtool', 'python'] },
   { name: 'python/lint', set: 'gate', seconds: 5, command: 'tools/lint/scripts.sh python', needs: ['git', 'python'] },
   { name: 'python/types', set: 'gate', seconds: 30, command: `${PYTHON_SDK} types`, needs: ['python'] },
-  { name: 'python/tests', set: 'gate', seconds: 130, command: `${PYTHON_SDK} package ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
+  { name: 'python/tests', set: 'gate', seconds: 350, command: `${PYTHON_SDK} package ${JUNIT}`, isSuite: true, needs: ['nginx', 'openssl', 'python'] },
   { name: 'sim', set: 'gate', seconds: 50, command: `${SIMULATOR} --distant --seeds 2` },
   { name: 'tenants', set: 'gate', seconds: 30, command: `${SIMULATOR} --tenants --seeds 2 --steps 15000` },
   { name: 'triggers', set: 'gate', seconds: 30, command: `${SIMULATOR} --triggers --seeds 2 --steps 10000` },
@@ -172,15 +172,15 @@ export const CHECKS = [
   { name: 'adapters/python', alias: 'adapter-lint', set: 'gate', seconds: 1100, ...tests('tools/adapters/python.e2e.ts', 'WITHOUT_VARIATIONS=1'), needs: ['postgres', 'python'] },
   { name: 'adapters/typescript', alias: 'adapter-lint', set: 'gate', seconds: 1100, ...tests('tools/adapters/typescript.e2e.ts', 'WITHOUT_VARIATIONS=1'), needs: ['postgres'] },
   { name: 'backup', set: 'gate', seconds: 90, ...tests('e2e/restore/backup.e2e.ts'), needs: ['go'] },
-  { name: 'faults/short', set: 'gate', seconds: 290, ...tests('e2e/slow/.*.e2e.ts'), needs: ['python'] },
-  { name: 'e2e/cluster', set: 'gate', seconds: 260, ...tests('e2e/(cluster|regions|watch)/.*.e2e.ts'), needs: ['nats-server'] },
-  { name: 'e2e/objects', set: 'gate', seconds: 290, ...tests('e2e/(objects|restore)/.*.e2e.ts') },
-  { name: 'e2e/release', set: 'gate', seconds: 190, ...tests('e2e/release/.*.e2e.ts'), needs: ['openssl'] },
+  { name: 'faults/short', set: 'gate', seconds: 550, ...tests('e2e/slow/.*.e2e.ts'), needs: ['python'] },
+  { name: 'e2e/cluster', set: 'gate', seconds: 400, ...tests('e2e/(cluster|regions|watch)/.*.e2e.ts'), needs: ['nats-server'] },
+  { name: 'e2e/objects', set: 'gate', seconds: 550, ...tests('e2e/(objects|restore)/.*.e2e.ts') },
+  { name: 'e2e/release', set: 'gate', seconds: 450, ...tests('e2e/release/.*.e2e.ts'), needs: ['openssl'] },
   { name: 'e2e/sdk', set: 'gate', seconds: 1000, ...tests('e2e/sdk/.*.e2e.ts'), needs: ['python'] },
   { name: 'e2e/other', set: 'gate', seconds: 650, ...tests('.*.e2e.ts'), needs: ['chromium', 'nginx', 'openssl'] },
 
   // Tests in one process. The slow ones take about ten seconds or more.
   { name: 'simulations/short', set: 'gate', seconds: 550, ...tests('(libs/testkit/src/simulator/.*|.*.fuzz|.*.property).spec.ts') },
-  { name: 'slow-unit', set: 'gate', seconds: 140, ...tests('(apps/server/test/(hardening|stream-text|data-folder|tls|starting)|.*/remote-history|libs/wal/src/damage).spec.ts'), needs: ['openssl'] },
-  { name: 'unit', set: 'test', seconds: 1140, ...tests('.*.spec.ts'), uses: ['openssl', 'zsh'] },
+  { name: 'slow-unit', set: 'gate', seconds: 220, ...tests('(apps/server/test/(hardening|stream-text|data-folder|tls|starting)|.*/remote-history|libs/wal/src/damage).spec.ts'), needs: ['openssl'] },
+  { name: 'unit', set: 'test', seconds: 1400, ...tests('.*.spec.ts'), uses: ['openssl', 'zsh'] },
 ];
