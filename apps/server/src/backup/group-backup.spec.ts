@@ -1,5 +1,4 @@
-import { randomBytes } from 'node:crypto';
-import { crc32 } from 'node:zlib';
+import { hash, randomBytes } from 'node:crypto';
 import { OBJECT_BYTES, listGroup, type BackupTarget } from '#backup';
 import { encodeCommand } from '#codec';
 import { EntryKind, type GroupId, type LogIndex } from '#contracts';
@@ -31,7 +30,7 @@ class BackedUpNode {
         .map((key) => ({
           key,
           bytes: this.objects.get(key)!.length,
-          version: `${crc32(this.objects.get(key)!)}`,
+          version: hash('sha256', this.objects.get(key)!),
         })),
     remove: (key) => Promise.resolve(void this.objects.delete(key)),
   };
@@ -71,8 +70,8 @@ class BackedUpNode {
     return copy;
   }
 
-  async write(entries: number): Promise<LogIndex> {
-    for (let count = 0; count < entries; count++) this.append(16);
+  async write(entries: number, bytes = 16): Promise<LogIndex> {
+    for (let count = 0; count < entries; count++) this.append(bytes);
     await this.backup.confirm();
     const last = (this.log.length - 1) as LogIndex;
     await this.backup.uploadLog(last);
@@ -229,7 +228,8 @@ describe('a copy of a node', () => {
 describe('an object of the log', () => {
   async function withSegment() {
     const node = new BackedUpNode();
-    await node.write(2);
+    // Gzip stores these random bytes as they are, so the segments of all histories have the same size.
+    await node.write(2, 1_000);
     const last = await node.write(2);
     const [key, bytes] = [...node.objects][0]!;
     return { node, last, key, bytes };

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { subtle } from 'node:crypto';
 import {
   basesOf,
   keyAfterEntry,
@@ -22,7 +22,12 @@ export interface NeededObjectsOptions {
 
 /** An object as it was last known to be intact. */
 interface Intact extends ObjectInfo {
-  readonly checksum: number;
+  readonly checksum: string;
+}
+
+/** Not CRC-32, which is the same for all data of one size that ends with its own CRC-32, as gzip's does. */
+async function checksumOf(bytes: Uint8Array): Promise<string> {
+  return Buffer.from(await subtle.digest('SHA-256', bytes)).toString('base64');
 }
 
 /**
@@ -42,10 +47,11 @@ export class NeededObjects {
     const { target } = options;
     this.forUploads = withOperations(target, {
       put: async (key, bytes) => {
+        const checksum = await checksumOf(bytes);
         await target.put(key, bytes);
         // This precedes the read-back, so every later change gives the object another version.
         const object = (await target.describe(key)).find((listed) => listed.key === key);
-        if (object !== undefined) this.intact.set(key, { ...object, checksum: crc32(bytes) });
+        if (object !== undefined) this.intact.set(key, { ...object, checksum });
       },
     });
   }
@@ -93,18 +99,18 @@ export class NeededObjects {
     const { target, signal } = this.options;
     const objects = keys.flatMap((key) => this.listed.get(key) ?? []);
     if (objects.length < keys.length || objects.every((object) => this.isIntact(object))) return false;
-    const checksums = new Map<string, number>();
+    const checksums = new Map<string, string>();
     const get = async (key: string): Promise<Uint8Array> => {
       signal.throwIfAborted();
       const bytes = await target.get(key);
-      checksums.set(key, crc32(bytes));
+      checksums.set(key, await checksumOf(bytes));
       return bytes;
     };
     if (!(await read(withOperations(target, { get })))) return true;
     if (keys.some((key) => this.intact.has(key) && this.intact.get(key)?.checksum !== checksums.get(key)))
       return true;
     for (const object of objects)
-      this.intact.set(object.key, { ...object, checksum: checksums.get(object.key) ?? 0 });
+      this.intact.set(object.key, { ...object, checksum: checksums.get(object.key) ?? '' });
     return false;
   }
 
