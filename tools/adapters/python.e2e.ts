@@ -9,7 +9,7 @@ const TEST_TOOLS = ['pytest==9.2.0', 'pytest-asyncio==1.5.0', 'mypy==2.5.0'];
 const PYTEST = [
   ...['-m', 'pytest', '--quiet', '--tb=short', '--asyncio-mode=auto'],
   '--override-ini=asyncio_default_fixture_loop_scope=function',
-  ...OMITTED_FILES.map((pattern) => `--ignore-glob=*/test_${pattern}.py`),
+  ...OMITTED_FILES.map((pattern) => `--ignore-glob=${SDKS}/*/test_${pattern}.py`),
 ];
 const NEWEST = SUPPORTED.map(interpreter).findLast(Boolean) ?? 'python3';
 
