@@ -47,14 +47,14 @@ export class TenantCaller extends RunClient {
     return tries;
   }
 
-  /** Changes settings. A conflict with a move under way is temporary. */
+  /** Changes settings. A conflict with a move under way, or with a concurrent write of the same settings, is temporary. */
   async configure(what: string, request: Request<unknown>): Promise<void> {
     for (;;) {
       const { last } = await this.conclude(what, request);
       if (!(last instanceof StateError)) return;
       // The last node of a region may have been removed.
       if (last.code === 'invalid_request') return;
-      if (last.code !== 'conflict') throw last;
+      if (last.code !== 'conflict' && last.code !== 'precondition_failed') throw last;
       await this.pause(100);
     }
   }
