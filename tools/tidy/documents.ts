@@ -62,6 +62,21 @@ export const links: Rule = (project) =>
       ),
   );
 
+const RELEASED_LINKS = 'tools/tidy/released-links.txt';
+
+/** The errors, alerts, charts and packages of releases name pages and headings, and can't be changed any more. */
+export const releasedLinks: Rule = (project) =>
+  project
+    .text(RELEASED_LINKS)
+    .trimEnd()
+    .split('\n')
+    .flatMap((link, index): Finding[] => {
+      const wrong = brokenLink(project, 'README.md', link);
+      return wrong === undefined
+        ? []
+        : [{ file: RELEASED_LINKS, line: index + 1, message: `${link}: ${wrong}` }];
+    });
+
 function brokenLink(project: Project, file: string, link: string): string | undefined {
   const [target = '', heading] = link.split('#');
   const resolved =

@@ -1,4 +1,4 @@
-import { leftovers, links, machinePaths, readmes } from './documents';
+import { leftovers, links, machinePaths, readmes, releasedLinks } from './documents';
 import { names } from './names';
 import { Project, type Rule } from './project';
 
@@ -55,4 +55,14 @@ describe('documents', () => {
       'a.md:2 docs/b.md#other: no such heading',
     ]);
   });
+});
+
+test('a released link to a missing page or heading is reported', () => {
+  const list = 'docs/a.md\ndocs/a.md#kept\ndocs/a.md#renamed\ndocs/moved.md\n';
+  expect(findings(releasedLinks, { 'tools/tidy/released-links.txt': list, 'docs/a.md': '# Kept\n' })).toEqual(
+    [
+      'tools/tidy/released-links.txt:3 docs/a.md#renamed: no such heading',
+      'tools/tidy/released-links.txt:4 docs/moved.md: no such file',
+    ],
+  );
 });

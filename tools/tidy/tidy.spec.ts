@@ -1,5 +1,5 @@
 import path from 'node:path';
-import { leftovers, links, machinePaths, readmes } from './documents';
+import { leftovers, links, machinePaths, readmes, releasedLinks } from './documents';
 import { names } from './names';
 import { type Project, readProject, type Rule } from './project';
 
@@ -10,6 +10,7 @@ const RULES: Readonly<Record<string, Rule>> = {
   'every library has a README': readmes,
   'no file depends on one machine': machinePaths,
   'links between documents are valid': links,
+  'the pages and headings that releases name exist': releasedLinks,
 };
 
 describe('tidy', () => {
