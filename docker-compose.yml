@@ -28,5 +28,5 @@ services:
 
 volumes:
   agentstate-data:
-    # A fixed name without the project prefix, for commands outside of Compose; see docs/how-to/backup-and-restore.md.
+    # A fixed name without the project prefix, for commands outside of Compose; see docs/operations/backup-and-restore.md.
     name: agentstate-data

@@ -29,7 +29,7 @@ env:
   # AUDIT_DATA_ACCESS: writes
 # Additional variables in the format of a container's `env`, for example credentials from a secret.
 extraEnv: []
-# Sets NATS_URL; see docs/how-to/use-nats.md.
+# Sets NATS_URL; see docs/operations/use-nats.md.
 natsUrl: ''
 
 # Keys of the nodes. The chart stores them in a secret that `helm uninstall` keeps. An empty value stands for the stored

@@ -40,7 +40,7 @@ const reopen = ({ url }: ClusterNode, ...args: readonly string[]) =>
 
 /**
  * Goal: after the loss of all regions, the tenants of both regions return under their own names. Method: real nodes, one
- * backup for each region, and the steps of docs/how-to/backup-and-restore.md.
+ * backup for each region, and the steps of docs/operations/backup-and-restore.md.
  */
 test.each([1, 2])(
   'pinned tenants return after the loss of all regions, with SHARDS=%i',

@@ -10,7 +10,7 @@ import { TypedProject } from './typed-project';
 
 const ROOT = path.join(__dirname, '../..');
 /** Pages for operators. Their node requires tokens, and the reader has its key. Other pages use an open node. */
-const PAGES_WITH_KEY = ['docs/how-to/backup-and-restore.md', 'docs/operations/disaster-recovery.md'];
+const PAGES_WITH_KEY = ['docs/operations/backup-and-restore.md', 'docs/operations/disaster-recovery.md'];
 const OUTPUT_DEADLINE_MS = 120_000;
 
 /** The README and every page below `docs`, except decision records, which describe past experiments. */
