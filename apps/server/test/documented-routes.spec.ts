@@ -2,15 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { startTestServer } from './test-server';
 
-const PAGES = [
-  'http-api.md',
-  'identity.md',
-  'pools.md',
-  'run-workers.md',
-  'runs.md',
-  'triggers.md',
-  'streams.md',
-];
+const PAGES = ['http-api.md', 'identity.md', 'run-workers.md', 'runs.md', 'triggers.md', 'streams.md'];
 
 /** The pages and the controllers name their parameters differently. */
 const normalized = (route: string): string => route.replaceAll(/\{\w+\}/g, '{}');

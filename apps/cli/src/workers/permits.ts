@@ -1,4 +1,4 @@
-// The requests of a launcher; see docs/reference/pools.md, "Permits".
+// The requests of a launcher; see docs/reference/run-workers.md, "Permits".
 import type { Client } from '#client';
 
 export interface Permit {

@@ -1,4 +1,4 @@
-// The lists and the summary of runs across namespaces; see docs/reference/pools.md.
+// The lists and the summary of runs across namespaces; see docs/reference/runs.md.
 import { ApiError, type Client, type Page, type Run } from '#client';
 import { listing, pathOf } from './reads';
 

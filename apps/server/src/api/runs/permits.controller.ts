@@ -129,7 +129,7 @@ class WorkView {
   unreachable_groups!: readonly number[];
 }
 
-/** The routes of `agentstate workers`; see docs/reference/pools.md, "Permits". */
+/** The routes of `agentstate workers`; see docs/reference/run-workers.md, "Permits". */
 @ApiTags('runs')
 @Controller()
 export class PermitsController {

@@ -234,7 +234,7 @@ export interface ChangedObject {
   readonly id: string;
 }
 
-/** See docs/reference/pools.md. */
+/** See docs/reference/run-workers.md. */
 export interface News {
   readonly cursor: string;
   readonly objects: readonly ChangedObject[];

@@ -1,5 +1,5 @@
 // The changes of all namespaces of a pattern. One request waits for the names of changed objects, and the worker reads
-// those of its own runs; see docs/reference/pools.md.
+// those of its own runs; see docs/reference/run-workers.md.
 import type { StoredObject } from '../../objects.js';
 import { isTransient } from '../../transport/sender.js';
 import { backoffMs, wait } from '../../transport/waiting.js';

@@ -1,1 +1,1 @@
-"""Support for released programs and workers. docs/reference/runs.md and upgrade.md describe the fallbacks."""
+"""Support for released programs and workers. sdks/runs/DESIGN.md and upgrade.md describe the fallbacks."""

@@ -1,7 +1,7 @@
 """Brings stops and outcomes to the runs of a pool's worker, in place of two watches for each namespace.
 
 News only name objects. Each namespace with unread ones has its own reader, so a failing one delays no other. See
-docs/reference/pools.md.
+docs/reference/run-workers.md.
 """
 
 from __future__ import annotations
