@@ -180,7 +180,7 @@ export function storeRecord(
   const expiresAtMs = tsMs + limits.lifetimeMs;
   const number = totals.next;
   const short = state.budget.isOn
-    ? referToVersions(state.rows, ns.number, outcome)
+    ? referToVersions(state.rows, ns.number, outcome, state.rulesVersion)
     : { outcome, versions: [] };
   const record = {
     number,

@@ -7,7 +7,9 @@ import { tableRange } from '../store/keys';
 const ns = 'agent://demo';
 const NOW_MS = 1_700_000_000_000;
 const idempotency = { key: 'key', fingerprint: '' };
-const textOf = (id: string): string => `<${id.repeat(3_000)}>`;
+const LARGE_TEXT = 3_000;
+let textLength = LARGE_TEXT;
+const textOf = (id: string): string => `<${id.repeat(textLength)}>`;
 const patch = (id: string): Operation => ({
   op: 'patch',
   id,
@@ -101,10 +103,16 @@ describe.each([erase, eraseAsSnapshot])('%p', (eraseObject) => {
   });
 });
 
-describe('the claim of several runs', () => {
+describe.each([
+  { size: 'large', rules: Rules.budget, length: LARGE_TEXT },
+  { size: 'small', rules: Rules.runErrors, length: 3 },
+])('the claim of several $size runs', ({ rules, length }) => {
   const ids = ['a', 'b', 'c'];
   let claim: Command;
+  afterEach(() => (textLength = LARGE_TEXT));
   beforeEach(() => {
+    textLength = length;
+    newGroup(rules);
     const candidates = ids.map((id) => {
       const fields = {
         id,

@@ -1,12 +1,13 @@
 // An idempotency record refers to the version of a large result instead of containing it. Each such version has a row in
 // `Table.recordVersions`. That row is empty while the history has the version, and takes over its JSON afterwards.
 import { decodeUtf8, encodeUtf8 } from '#codec';
-import type { CommandOutcome, OperationResult } from '#contracts';
+import { type CommandOutcome, type OperationResult, RUN_IDS } from '#contracts';
 import { idOfObject } from '../history/object-content';
 import { ChangeRow } from '../rows/change-row';
 import { HeadRow } from '../rows/head-row';
+import { Rules } from '../rows/rules-row';
 import { NO_VALUE, Table } from '../store/format';
-import { equalBytes } from '../store/key-map';
+import { equalBytes, hasPrefix } from '../store/key-map';
 import { changeKey, headKey, joinKey, namespacePrefix, positionBytes } from '../store/keys';
 import type { Overlay } from '../store/overlay';
 import type { StateReader } from '../store/state-reader';
@@ -29,11 +30,19 @@ export interface ShortOutcome {
 
 /** A smaller object costs less than a further row. Logs are replayed, so another number needs new rules. */
 const LEAST_BYTES = 2_048;
+/** Each claim has a record, which would be a further copy of each run. */
+const START_OF_RUN = encodeUtf8(`{"id":"${RUN_IDS.run}`);
 
-/** Replaces the large objects that a command has stored with references. */
-export function referToVersions(rows: Overlay, ns: number, outcome: CommandOutcome): ShortOutcome {
+/** Replaces the large objects and the runs that a command has stored with references. */
+export function referToVersions(
+  rows: Overlay,
+  ns: number,
+  outcome: CommandOutcome,
+  rules: number,
+): ShortOutcome {
   return withoutObjects(outcome, (json, ofResult) => {
-    if (json.length < LEAST_BYTES) return undefined;
+    const isRun = rules >= Rules.runErrors && hasPrefix(json, 0, START_OF_RUN);
+    if (json.length < LEAST_BYTES && !isRun) return undefined;
     // The results of runs and claims are not in the order of their changes, but each is the live version of its object.
     const position = isInHistory(rows, ns, ofResult, json) ? ofResult : livePosition(rows, ns, json);
     if (!position || rows.get(keyOf(ns, position))) return undefined;
