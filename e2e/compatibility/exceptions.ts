@@ -46,6 +46,15 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: NOTE_OF_CHILD,
   },
   {
+    release: '0.4.0',
+    source: 'e2e/objects',
+    names: [
+      'e2e/objects/erase.e2e.ts > an erasure reaches every file, despite a follower that is down and a leader that crashes',
+    ],
+    reason:
+      "Its control searches the bytes of table files, and can't decompress their zstd. Today's version of it can.",
+  },
+  {
     release: '0.3.0',
     source: 'manual',
     names: ['docs/how-to/backup-and-restore.md:195 > FROM … UNTIL … CLUSTER'],

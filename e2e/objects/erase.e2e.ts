@@ -19,8 +19,8 @@ const clientOf = (...nodes: readonly ClusterNode[]): Client =>
 const newMarker = (): string => Array.from(randomBytes(36), (byte) => (byte % 36).toString(36)).join('');
 
 /**
- * Returns the kinds of files that contain a third of a marker. LZ4 stores the first occurrence of random text literally,
- * but a chance match could split it.
+ * Returns the kinds of files that contain a third of a marker. A table stores a key without the beginning that it shares
+ * with the previous one, so the whole marker could be missing.
  */
 async function kindsWith({ dataDir }: ClusterNode, marker: string): Promise<readonly string[]> {
   const files = await Promise.all(

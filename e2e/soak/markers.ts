@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readdir, readFile, stat } from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { snapshotBlocks } from '../../tools/launcher/folder-search';
+import { contentsOf } from '../../tools/launcher/folder-search';
 import type { ClusterNode } from '../launcher/cluster-node';
 
 const SIGN = '~';
@@ -18,8 +18,8 @@ const CONTROL_SEARCHES = 3;
 export const filler = (length: number): string => randomBytes(length).toString('base64url').slice(0, length);
 
 /**
- * Returns a marker of several random pieces, any of which reveals it. One piece isn't enough: if a table has many markers,
- * LZ4 replaces the beginning of some with a reference to an earlier one.
+ * Returns a marker of several random pieces, any of which reveals it. One piece isn't enough: a table stores a key
+ * without the beginning that it shares with the previous one.
  */
 export const newMarker = (): string =>
   Array.from({ length: PIECES }, () => SIGN + filler(PIECE_LENGTH - 1)).join('');
@@ -91,7 +91,7 @@ async function findPieces(dataDir: string, pieces: ReadonlySet<string>): Promise
     if (!stats.isFile() || seen.has(identity)) return;
     const content = await readFile(file);
     seen.add(identity);
-    for (const bytes of [content, ...snapshotBlocks(content)]) {
+    for (const bytes of contentsOf(content)) {
       for (let at = bytes.indexOf(SIGN); at >= 0; at = bytes.indexOf(SIGN, at + 1)) {
         const piece = bytes.toString('latin1', at, at + PIECE_LENGTH);
         if (pieces.has(piece)) findings.set(piece, file);

@@ -63,7 +63,7 @@ export function openOptions({ writeBufferBytes, shares, openFiles = 0 }: StateMe
     writeBufferSize: share / MEMORY_TABLES,
     maxWriteBufferNumber: MEMORY_TABLES,
     maxWriteBufferSizeToMaintain: 1,
-    compression: 'lz4',
+    compression: { algorithm: 'zstd', level: 1 },
   };
 }
 

@@ -1,4 +1,4 @@
-import { constants, deflateRawSync } from 'node:zlib';
+import { deflateRawSync } from 'node:zlib';
 import type { RowMeter, StoredSize } from '#replication';
 import { compactionBytesOf } from './deletion-compaction';
 import { compress } from './values/compression';
@@ -12,13 +12,15 @@ const ROW_OVERHEAD_BYTES = 8;
 const REFERENCE_BYTES = 24;
 /** The first bytes are all compressed, and then this share. */
 const SAMPLED = { firstBytes: 65_536, share: 1 / 16, pieceBytes: 65_536 };
-/** With fixed codes, deflate only removes repetitions, like the LZ4 of the states. It finds slightly more of them. */
-const LIKE_LZ4 = { level: 1, strategy: constants.Z_FIXED };
-const LZ4_FACTOR = 1.2;
+/** Node 20 lacks the zstd of the tables. Deflate has almost the same ratio, and the factor keeps the estimate above it. */
+const LIKE_ZSTD = { level: 1 };
+const ZSTD_FACTOR = 1.1;
 
 /** Estimates the size of rows in the files of a state, by compressing a sample of them. */
 export class RocksRowMeter implements RowMeter {
-  private readonly tables = new Compression((sample) => LZ4_FACTOR * deflateRawSync(sample, LIKE_LZ4).length);
+  private readonly tables = new Compression(
+    (sample) => ZSTD_FACTOR * deflateRawSync(sample, LIKE_ZSTD).length,
+  );
   private readonly values = new Compression((sample) => (compress(sample) ?? sample).length);
   private block: Uint8Array[] = [];
   private blockBytes = 0;
