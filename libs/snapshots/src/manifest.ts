@@ -5,7 +5,7 @@ import { SnapshotCorruption, SnapshotFormatUnsupported } from './errors';
 import { expectDistinct, expectRecord } from './record-rules';
 import { completed, type SnapshotDisk } from './snapshot-disk';
 
-export const MANIFEST_FORMAT_VERSION = 4;
+export const MANIFEST_FORMAT_VERSION = 5;
 /** A manifest without checkpoints keeps this version. */
 const ROWS_FORMAT_VERSION = 3;
 /** A manifest of complete snapshots keeps this version. Its readers would take an incomplete snapshot for a complete one. */

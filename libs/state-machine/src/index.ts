@@ -73,7 +73,7 @@ export { fieldsOf, hasSameContent, idOfObject, NO_OBJECT } from './history/objec
 export { parseJsonPatch } from './json/json-patch';
 export type { ObjectConditions } from './planner/object-filter';
 export { type Digest, formatTime, readProvenance } from './rows/object-row';
-export { ChangeRow } from './rows/change-row';
+export { changeIdStart, ChangeRow } from './rows/change-row';
 export { changeKey } from './store/keys';
 export { keyString } from './store/key-map';
 export { Overlay, type PendingWrite } from './store/overlay';

@@ -1,6 +1,7 @@
 import type { Transaction } from '@harperfast/rocksdb-js';
 import { compareBytes } from '#codec';
 import type { KeyRange, PinnedRows } from '#state-machine';
+import { restored } from './short-rows/short-row';
 
 /** The store of an open read. */
 interface ReadStore {
@@ -53,7 +54,8 @@ export class RocksScan implements IterableIterator<readonly [Uint8Array, Uint8Ar
     if (!this.open) return { done: true, value: undefined };
     const next = this.store.guard(() => this.rows.next());
     if (next.done === true) return this.return();
-    return { done: false, value: [next.value.key, next.value.value] };
+    const { key, value } = next.value;
+    return { done: false, value: [key, restored(key, value)] };
   }
 
   return(): IteratorReturnResult<undefined> {
@@ -82,7 +84,8 @@ export class RocksPin implements PinnedRows {
 
   get(key: Uint8Array): Uint8Array | undefined {
     if (compareBytes(key, this.range.gte) < 0 || compareBytes(key, this.range.lt) >= 0) return undefined;
-    return this.store.guard(() => this.snapshot.rows.getBinarySync(key) as Uint8Array | undefined);
+    const stored = this.store.guard(() => this.snapshot.rows.getBinarySync(key) as Uint8Array | undefined);
+    return stored && restored(key, stored);
   }
 
   close(): void {

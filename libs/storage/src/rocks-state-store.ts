@@ -14,6 +14,7 @@ import { openDatabase } from './open-database';
 import type { ReadOnlyClone } from './read-only-clone';
 import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
 import { copyOf, NO_SNAPSHOT, ROCKS_DATA_FILE, type StateMemory } from './rocks-options';
+import { restored, shortened } from './short-rows/short-row';
 import type { StateJobs } from './state-jobs';
 import { noteUnclosed, releaseUnclosed } from './unclosed-databases';
 import { WriteHung } from './write-thread';
@@ -137,7 +138,8 @@ export class RocksStateStore implements StateStore {
     const found = this.guard(
       () => (this.commit?.before.rows ?? this.database).getBinaryFastSync(key) as FastValue | undefined,
     );
-    return found?.end === undefined ? found : copyOf(found, 0, found.end, allocate(found.end));
+    const stored = found?.end === undefined ? found : copyOf(found, 0, found.end, allocate(found.end));
+    return stored && restored(key, stored);
   }
 
   scan({
@@ -170,7 +172,7 @@ export class RocksStateStore implements StateStore {
     if (this.syncFailure !== undefined) throw this.syncFailure;
     this.guard(() =>
       this.database.transactionSync((batch) => {
-        for (const [key, value] of writes.puts) batch.putSync(key, outsideHeap(value));
+        for (const [key, value] of writes.puts) batch.putSync(key, outsideHeap(shortened(key, value)));
         for (const key of writes.deletes) batch.removeSync(key);
       }, NO_SNAPSHOT),
     );

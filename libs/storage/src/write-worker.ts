@@ -4,6 +4,7 @@ import { RocksDatabase } from '@harperfast/rocksdb-js';
 import { ByteReader } from '#codec';
 import { labelRows } from '#state-machine';
 import { NO_SNAPSHOT, openOptions } from './rocks-options';
+import { shortened } from './short-rows/short-row';
 import { compress } from './values/compression';
 import { type CompressionJob, type Job, JobStatus, type LargeJob, type LargeResult } from './write-thread';
 
@@ -38,7 +39,10 @@ function runLarge({ folder, memory, rows, labels }: LargeJob): LargeResult {
 function write(database: RocksDatabase, rows: Uint8Array, labels?: Uint8Array): void {
   database.transactionSync((batch) => {
     const reader = new ByteReader(rows);
-    for (let puts = reader.varint(); puts > 0; puts--) batch.putSync(reader.sized(), reader.sized());
+    for (let puts = reader.varint(); puts > 0; puts--) {
+      const key = reader.sized();
+      batch.putSync(key, shortened(key, reader.sized()));
+    }
     while (reader.remaining > 0) batch.removeSync(reader.sized());
     for (const [key, value] of labels ? labelRows(labels) : []) {
       if (value) batch.putSync(key, value);

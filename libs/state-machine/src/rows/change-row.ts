@@ -38,7 +38,7 @@ export class ChangeRow {
     this.endedOperation = reader.u16();
     const idBytes = reader.u16();
     const labelBytes = reader.u32();
-    this.idStart = this.isPut ? PUT_FIXED_BYTES : FIXED_BYTES;
+    this.idStart = changeIdStart(row);
     this.labelStart = this.idStart + idBytes;
     this.jsonStart = this.labelStart + labelBytes;
   }
@@ -93,6 +93,11 @@ export class ChangeRow {
     const start = reader.u32();
     return { start, end: start + reader.u32() };
   }
+}
+
+/** Returns the length of a row's fixed fields, which its id follows. */
+export function changeIdStart(row: Uint8Array): number {
+  return row[0] === ChangeKind.put ? PUT_FIXED_BYTES : FIXED_BYTES;
 }
 
 /** Returns a copy of a row that no longer refers to the version that it ended. */

@@ -42,8 +42,8 @@ export function versionIn(key: Uint8Array, row: Uint8Array): ObjectVersion | und
   };
 }
 
-/** A store accepts any bytes, and one such row must not stop the move of a batch. */
-function changeIn(row: Uint8Array): ChangeRow | undefined {
+/** A store accepts any bytes, and one such row must not stop a write or the move of a batch. */
+export function changeIn(row: Uint8Array): ChangeRow | undefined {
   try {
     return new ChangeRow(row);
   } catch (error) {
