@@ -127,6 +127,7 @@ export function encodeReadOutcome(outcome: ReadOutcome): Uint8Array {
     case 'plan':
     case 'rejected':
     case 'runCounts':
+    case 'runTimeline':
     case 'runs':
     case 'streams':
     case 'timeline':

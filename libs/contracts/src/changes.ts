@@ -1,4 +1,5 @@
 import type { CommitSeq } from './identifiers';
+import type { RunTiming } from './run-timelines';
 
 /** Tags of an object. Either parsed from JSON or created without a prototype, because a key may be `__proto__`. */
 export type Tags = Readonly<Record<string, string>>;
@@ -63,6 +64,8 @@ export interface ChangeBatch {
    * applies the command has it; it is neither stored nor sent to peers.
    */
   readonly appends?: ReadonlyMap<string, StreamAppend | undefined> | undefined;
+  /** The attempts that have begun and the runs that have finished. Like `appends`, they stay on the replica. */
+  readonly runTimings?: readonly RunTiming[] | undefined;
 }
 
 /** The data of an append, which ends at the position `tail` of its stream. */

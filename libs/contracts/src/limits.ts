@@ -148,6 +148,9 @@ export const LIMITS = {
   runRetryDelayMs: 300_000,
   /** Length of the error of a run, in characters. Longer ones are cut. */
   runErrorCharacters: 16_384,
+  timelineErrorCharacters: 500,
+  /** Tries of effects in one report. */
+  runReportTries: 4_096,
   /** Reports in one request of a worker, their results in total, and the bytes by which it may exceed the limit of a body. */
   runReports: 1_024,
   runReportResults: 4_096,

@@ -7,6 +7,7 @@ import type { StreamPage, StreamRequest } from './streams';
 import type { ErasureStatus } from './erasures';
 import type { NamespacePattern } from './limits';
 import type { FoundRuns, RunCountsPage, RunCountsRequest, RunsRequest } from './run-reads';
+import type { RunTimeline, RunTimelineRequest } from './run-timelines';
 import type { IdRange, WhereCondition } from './conditions';
 
 /** A read of a replica's state. Plain data, so that it can be sent to other threads and nodes. */
@@ -70,6 +71,7 @@ export type ReadRequest =
     }
   | RunsRequest
   | RunCountsRequest
+  | RunTimelineRequest
   /** The distinct texts between a prefix and the next delimiter of object ids. */
   | {
       readonly kind: 'segments';
@@ -211,6 +213,7 @@ export type ReadOutcome =
     }
   | FoundRuns
   | RunCountsPage
+  | RunTimeline
   | Timeline
   | { readonly kind: 'forks'; readonly forks: readonly ForkLink[] }
   | StreamPage

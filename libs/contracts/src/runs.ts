@@ -217,6 +217,8 @@ export interface RunReport {
   /** Messages for the run's stream, each followed by a comma. */
   readonly eventsJson: string;
   readonly results: readonly OnceResult[];
+  /** Only for the timeline, so rules before that ignore them. */
+  readonly tries?: readonly EffectTry[] | undefined;
   readonly starts?: readonly (WaitStart | SleepClose)[] | undefined;
   /** Never together with `end`. */
   readonly take?: Take | undefined;
@@ -225,6 +227,14 @@ export interface RunReport {
   /** Never together with `end`. */
   readonly stay?: StayReport | undefined;
   readonly end?: AttemptEnd | undefined;
+}
+
+/** One call of an effect's function, which has lasted `ms`, and has ended `agoMs` before its report. */
+export interface EffectTry {
+  readonly name: string;
+  readonly ms: number;
+  readonly agoMs: number;
+  readonly error?: string | undefined;
 }
 
 /** Takes the messages behind a run, and stores them as a result. Has no effect if the run has one with this name. */

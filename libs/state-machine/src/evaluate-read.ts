@@ -29,6 +29,7 @@ import { readHistory, readPast } from './history/read-history';
 import { readNamespaces } from './listings/read-namespaces';
 import { readSegments } from './listings/read-segments';
 import { readRunCounts, readRuns } from './runs/read-runs';
+import { readRunTimeline } from './runs/read-timeline';
 import type { StateReader } from './store/state-reader';
 import { withoutPauses } from './store/steps';
 import { readFeed } from './streams/read-feed';
@@ -94,6 +95,8 @@ export function evaluateRead(reader: StateReader, request: ReadRequest): ReadOut
       return readRuns(reader, request);
     case 'runCounts':
       return readRunCounts(reader, request);
+    case 'runTimeline':
+      return readRunTimeline(reader, request);
     case 'segments':
       return readSegments(reader, request);
   }

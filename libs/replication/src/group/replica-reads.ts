@@ -26,6 +26,7 @@ const PAGED_READS: ReadonlySet<ReadRequest['kind']> = new Set([
   'commits',
   'runs',
   'runCounts',
+  'runTimeline',
 ]);
 
 /** Whether a read would wait for a follower that can't stay current. The leader must serve it instead. */

@@ -78,3 +78,5 @@ export const RUN_ERRORS_LEVEL = 11;
 export const PERMITS_LEVEL = 11;
 /** Runs can take messages, a batch can send runs, and triggers fire. */
 export const WAKES_LEVEL = 11;
+/** Nodes serve the timelines of runs. */
+export const TIMELINES_LEVEL = 11;

@@ -7,6 +7,7 @@ import {
   LISTINGS_LEVEL,
   RUN_INDEX_LEVEL,
   STREAMS_LEVEL,
+  TIMELINES_LEVEL,
 } from './levels';
 
 /** The freshness that a read requires. */
@@ -55,6 +56,8 @@ export function levelOfRead(request: ReadRequest): number {
     case 'runs':
     case 'runCounts':
       return RUN_INDEX_LEVEL;
+    case 'runTimeline':
+      return TIMELINES_LEVEL;
     default:
       return FIRST_LEVEL;
   }

@@ -1,4 +1,4 @@
-import { encodeUtf8 } from '#codec';
+import { decodeUtf8, encodeUtf8 } from '#codec';
 import { type ChangeEvent, type CommitSeq, type Provenance, RUN_IDS } from '#contracts';
 import { ChangeRow, decodeCommit, encodeDeletion, encodeCommit, CommittedChange } from '../rows/change-row';
 import { type Counters, readApplied } from '../rows/counters';
@@ -21,6 +21,7 @@ import { countLabelRows, type LabelChange, labelKeys } from '../rows/label-rows'
 import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } from '../rows/namespaces';
 import { readRules, Rules, writeRules } from '../rows/rules-row';
 import { isIdOfRun, RunIndexer } from '../rows/run-index';
+import { removeTimeline } from '../rows/timeline-rows';
 import { Budget } from '../store/budget';
 import { equalBytes, hasPrefix } from '../store/key-map';
 import { Overlay } from '../store/overlay';
@@ -333,6 +334,8 @@ export class BatchState {
     const { budget } = this;
     budget.countChange();
     if (isIdOfRuns(id)) this.touchedRuns.push({ ns: ns.name, seq, operation, id, previous });
+    const endsObject = previous !== undefined && previous.createdSeq !== version?.createdSeq;
+    if (endsObject && isIdOfRun(id)) removeTimeline(this.rows, ns.number, decodeUtf8(id, RUN_IDS.run.length));
     const indexes = this.fieldIndexes(ns);
     const keepsLabels = previous && version && equalBytes(previous.labels, version.labels);
     if (keepsLabels && indexes.length === 0) return;

@@ -40,6 +40,7 @@ import { eraseStream } from '../streams/stored-streams';
 import { hasLiveSuccessor } from '../runs/failures';
 import { matchesWholeThreads } from '../runs/filters';
 import { hasRunRules, readRules, Rules } from '../rows/rules-row';
+import { removeTimeline } from '../rows/timeline-rows';
 import { resultsOf } from '../runs/stored-run';
 import { Descendants } from './descendants';
 import { ErasedFirings } from './erased-firings';
@@ -314,7 +315,11 @@ export class RowErasureStep {
   /** A claim's lease has the id of its object as its key. */
   private forgetId(id: Uint8Array, through: number): void {
     this.marks.raise(JSON.stringify(decodeUtf8(id)), through);
-    if (!this.headOf(id)) dropLease(this.state, this.ns.number, id);
+    const head = this.headOf(id);
+    if (!head) dropLease(this.state, this.ns.number, id);
+    // A run can outlast its erased versions, whose errors and names its timeline has.
+    else if (head.createdSeq <= through && RUNS.matchesId(id))
+      removeTimeline(this.state.rows, this.ns.number, decodeUtf8(id, RUN_IDS.run.length));
   }
 
   /** Any key may name an erased object, also that of a record which doesn't show the object of its request. */

@@ -28,6 +28,7 @@ import { eraseStream, expireStream } from '../streams/stored-streams';
 import { UnservedRows } from '../moves/unserved-rows';
 import { backfillRunIndex } from '../runs/index-backfill';
 import type { CommitContext } from '../runs/runs-commit';
+import { recordExpiredLease } from '../runs/lost-attempts';
 import { serveDueRuns } from './due-runs';
 
 interface NamespaceEvents {
@@ -81,6 +82,7 @@ export function* applyExpire(command: ExpireCommand, context: CommitContext): St
       ofRuns.push(row);
     } else if (row.kind === ExpiryKind.lease) {
       dropLease(state, row.ns, row.id);
+      recordExpiredLease(state, row);
     } else if (row.kind === ExpiryKind.stream) {
       expireStream(state, row.ns, decodeUtf8(row.id), tsMs);
     } else if (row.kind === ExpiryKind.removedStream) {

@@ -31,6 +31,7 @@ export function claim(threads: Threads, action: ClaimRuns): readonly Started[] {
       : undefined;
     if (run) started.push({ id: run.id, lease: threads.hold(run, action.owner, action.ttlMs) });
   }
+  threads.timelines.noteFreePlaces(limit.freePlaces);
   return started;
 }
 

@@ -17,7 +17,7 @@ import {
 import { ExpiryKind, Table } from '../store/format';
 import { headKeyOf, leaseKey, prefixRange, readExpiryKey, tableRange, tagKey } from '../store/keys';
 import type { StateReader, WriteSet } from '../store/state-reader';
-import { runsOfQueue } from './threads';
+import { isQueue, runsOfQueue } from './threads';
 
 const FREE_QUEUES = tableRange(Table.freeQueues);
 
@@ -55,6 +55,12 @@ export function candidateOf(
   const [first = ''] = runsOfQueue(readVersion(reader, ns, queue).json);
   const jsonBytes = queue.jsonBytes + (headOf(reader, ns, RUN_IDS.run + first)?.jsonBytes ?? 0);
   return { id, commitSeq: queue.commitSeq, jsonBytes };
+}
+
+/** Returns the id of the first run of a queue. */
+export function firstOfQueue(reader: StateReader, ns: number, id: string): string | undefined {
+  const queue = headOf(reader, ns, id);
+  return queue && isQueue(queue) ? runsOfQueue(readVersion(reader, ns, queue).json)[0] : undefined;
 }
 
 export function countRunning(reader: StateReader, ns: number): number {
@@ -134,7 +140,7 @@ function changedNamespace(key: Uint8Array): number | undefined {
   }
 }
 
-function headOf(reader: StateReader, ns: number, id: string): HeadRow | undefined {
+export function headOf(reader: StateReader, ns: number, id: string): HeadRow | undefined {
   const row = reader.get(headKeyOf(ns, id));
   return row && new HeadRow(row);
 }

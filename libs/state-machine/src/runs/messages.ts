@@ -13,6 +13,7 @@ import { woken } from './waits';
 
 /** The part of `Threads` that is needed here. That class imports this file. */
 interface Threads extends ThreadQueues {
+  readonly timelines: { noteTake(id: string, name: string): void };
   tagsOf(id: string): Tags | undefined;
 }
 
@@ -78,6 +79,7 @@ export function takeMessages(
   }
   const messagesJson = `[${[...taken.values()].join(',')}]`;
   storeTake(commit, run, name, messagesJson);
+  if (taken.size > 0) threads.timelines.noteTake(run.id, name);
   const isFirstUse = run.value('wakes') !== true;
   if (isFirstUse) threads.save(run.with({ wakes: true, later_worker: true }));
   if (isFirstUse || taken.size > 0) threads.setQueue(run.thread, { ids: ids.filter((id) => !taken.has(id)) });

@@ -38,7 +38,9 @@ const refused = (code: ErrorCode, detail: string): CallOutcome => ({ kind: 'reje
 
 export function reportAll(threads: Threads, action: ReportRuns): readonly CallOutcome[] {
   const limit = new RunningLimit(threads.commit, action.maxRunning);
-  return action.reports.map((one) => report(threads, action, one, limit));
+  const outcomes = action.reports.map((one) => report(threads, action, one, limit));
+  threads.timelines.noteFreePlaces(limit.freePlaces);
+  return outcomes;
 }
 
 /** Applies a report completely or not at all. One that has only events doesn't read the body of a running run. */
@@ -78,7 +80,8 @@ function report(threads: Threads, action: ReportRuns, one: RunReport, limit: Run
   if ((status !== 'running' && !mayBeIdle) || threads.lease(thread)?.token !== token) return stale;
   const hasWork = results.length + starts.length > 0 || take !== undefined;
   if (action.isFull && (eventsJson !== '' || hasWork)) return refused('quota_exceeded', FULL);
-  const needsBody = mayBeIdle || (end ?? stay) !== undefined || hasWork || hasProgressed === true;
+  const hasTries = one.tries !== undefined && commit.hasErrorRules;
+  const needsBody = mayBeIdle || (end ?? stay) !== undefined || hasTries || hasWork || hasProgressed === true;
   if (needsBody && commit.isSpent) return { kind: 'skipped' };
   const run = needsBody ? threads.run(id) : undefined;
   const hasWorker = run?.thread === thread && (run.status === 'running' || threads.isStaying(run));
@@ -156,6 +159,7 @@ function changeRun(threads: Threads, before: StoredRun, given: RunReport): void 
     threads.save(latest().with({ interrupted: true }));
   if (before.setbacks.length > 0) settleSetbacks(threads, latest(), given);
   storeResults(threads, latest(), results);
+  threads.timelines.noteEffects(given);
   noteMarks(threads, latest(), results);
   for (const start of starts) {
     if (start.type === 'close_sleep') closeSleep(threads, latest(), start.name);

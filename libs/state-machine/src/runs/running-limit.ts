@@ -21,4 +21,9 @@ export class RunningLimit {
       this.abandoned ??= countAbandoned(commit.state.rows, commit.ns);
     return this.free-- + (this.abandoned ?? 0) > 0;
   }
+
+  /** The places that remain after the admitted runs; `undefined` if none was counted. */
+  get freePlaces(): number | undefined {
+    return this.free === undefined ? undefined : Math.max(0, this.free + (this.abandoned ?? 0));
+  }
 }

@@ -6,6 +6,7 @@ import type {
   OperationResult,
   Provenance,
   PutOperation,
+  RunTiming,
   StreamAppend,
   StreamOperation,
   StreamResult,
@@ -55,6 +56,8 @@ export class RunsCommit {
   private readonly streams = new Map<string, StreamAppend | undefined>();
   /** The results of the operations of {@link beginWith}, once the commit is finished. */
   firstResults: readonly OperationResult[] = [];
+  /** Set by the `Threads` of this commit. */
+  timelines: { store(): readonly RunTiming[] } | undefined;
   private firstOperations: readonly Operation[] = [];
   private trigger: string | undefined;
   private createdStreams = 0;
@@ -239,6 +242,8 @@ export class RunsCommit {
       this.firstResults = outcome.results.slice(0, firstOperations.length);
       [objects] = changes;
     }
+    const runTimings = this.timelines?.store();
+    if (objects && runTimings?.length) objects = { ...objects, runTimings };
     const namespace = state.namespace(ns);
     if (streams.size === 0 || !namespace) return objects ? [objects] : [];
     return [{ ...commitStreams(state, namespace, [...streams.keys()], { objects }), appends: streams }];

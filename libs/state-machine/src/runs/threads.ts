@@ -7,13 +7,14 @@ import { readVersion } from '../query/matches';
 import type { ChangeRow } from '../rows/change-row';
 import { type HeadRow, readLabels } from '../rows/head-row';
 import { heldLease, type LeaseRow } from '../rows/lease-row';
-import { endFamily, hasFailedParent, withKeptChildren } from './children';
+import { childId, endFamily, hasFailedParent, withKeptChildren } from './children';
 import { closeEvents, createEvents } from './events';
 import { storeFailure } from './failures';
 import { announceMessages } from './messages';
 import { ITEM_BYTES, type RunsCommit } from './runs-commit';
 import { resumed } from './stays';
 import { isRunName, isUnfinished, resultsOf, StoredRun, timeText } from './stored-run';
+import { TimelineRecorder } from './timeline-recorder';
 import { after, allows } from './transitions';
 
 /** The runs of a thread in order. Only the first one can start. */
@@ -47,13 +48,21 @@ export class Threads {
   private readonly runs = new Map<string, StoredRun | undefined>();
   private readonly queues = new Map<string, Queue>();
 
-  constructor(readonly commit: RunsCommit) {}
+  readonly timelines: TimelineRecorder = new TimelineRecorder(this, (parent, name) =>
+    childId(this, parent, name),
+  );
+
+  constructor(readonly commit: RunsCommit) {
+    commit.timelines = this.timelines;
+  }
 
   run(id: string): StoredRun | undefined {
     if (!this.runs.has(id)) {
       const head = this.commit.head(RUN_IDS.run + id);
       if (head) this.commit.state.spend(RUN_BYTES);
-      this.runs.set(id, head && StoredRun.parse(this.commit.json(head), { rules: this.commit.rules }));
+      const run = head && StoredRun.parse(this.commit.json(head), { rules: this.commit.rules });
+      if (head && run) this.timelines.noteVersion(run, head);
+      this.runs.set(id, run);
     }
     return this.runs.get(id);
   }
@@ -71,6 +80,7 @@ export class Threads {
 
   save(run: StoredRun): StoredRun {
     this.runs.set(run.id, run);
+    this.timelines.touch(run.id);
     this.commit.state.spend(ITEM_BYTES * run.fields.size);
     this.commit.put(RUN_IDS.run + run.id, () => run.toPut(this.commit.tsMs));
     return run;
@@ -113,6 +123,7 @@ export class Threads {
     const { ids = before.ids } = changes;
     const kept = ids[0] === before.ids[0] ? before : NO_QUEUE;
     const found = ids[0] === undefined ? undefined : this.run(ids[0]);
+    if (ids[0] !== before.ids[0]) this.timelines.noteFirstRun(before.ids[0], ids[0]);
     const first =
       found && found.sleeps.length > 0 ? announceMessages(this, found, added(kept.ids, ids)) : found;
     if (ids !== before.ids) this.commit.state.spend(ITEM_BYTES * ids.length);

@@ -1,5 +1,6 @@
 // The one limit of the work of a log entry; see docs/adr/0210-commit-budget.md. Logs are replayed, so a change of any
 // number here needs a new version of the rules.
+import { ByteReader } from '#codec';
 import { Table } from './format';
 import { readWork, ROW_BYTES } from './steps';
 
@@ -76,6 +77,7 @@ export class Budget {
     const table = key[0];
     // A batch reads these rows only for the first of its entries that needs them.
     if (table === Table.namespaces || table === Table.fieldIndexes) return;
+    if (isPaidWithRun(key)) return;
     this.spend(hasEqualValues(table) ? readWork(value) : ROW_BYTES);
   }
 
@@ -83,8 +85,16 @@ export class Budget {
     const table = key[0];
     // The host may derive these rows itself, so `BatchState` counts them with their object.
     if (table === Table.typeIndex || table === Table.tagIndex) return;
+    if (isPaidWithRun(key)) return;
     this.spend(value && hasEqualValues(table) ? ROW_BYTES + value.length : ROW_BYTES);
   }
+}
+
+/** A run is only read or deleted at a price that includes the last row of its timeline. Its further pages count. */
+function isPaidWithRun(key: Uint8Array): boolean {
+  if (key[0] !== Table.timelines) return false;
+  const bytes = new ByteReader(key, 5);
+  return bytes.varint() === bytes.remaining;
 }
 
 /** Idempotency records contain the texts of rejections, which can differ between the releases of two replicas. */

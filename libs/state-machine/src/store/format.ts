@@ -44,6 +44,7 @@ export const Table = {
   streamProducers: 0x41,
   streamData: 0x42,
   removedStreams: 0x43,
+  timelines: 0x44,
 } as const;
 
 /**
@@ -73,6 +74,7 @@ export const NAMESPACE_TABLES = [
   Table.streamProducers,
   Table.streamData,
   Table.removedStreams,
+  Table.timelines,
   Table.origins,
   Table.forkLinks,
   Table.rewinds,

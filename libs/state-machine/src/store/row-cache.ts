@@ -230,6 +230,7 @@ function isCached(key: Uint8Array): boolean {
     table === Table.leases ||
     table === Table.runCounts ||
     table === Table.recordTotals ||
+    table === Table.timelines ||
     table === Table.streams ||
     table === Table.streamProducers
   );

@@ -1,10 +1,12 @@
 import type { Type } from '@nestjs/common';
 import {
   type AttemptEnd,
+  type EffectTry,
   LIMITS,
   type RunReport,
   type SleepClose,
   stringifyExactJson,
+  timelineError,
   type WaitEnd,
   type WaitPoint,
   type WaitStart,
@@ -27,9 +29,10 @@ import {
 } from '../requests/fields';
 import { DELAY, JSON_VALUE, millisecondsOf, NewRunDto, newRunOf, RUN_NAME, type Seconds } from './runs.dto';
 
-function itemsOf(dto: Type<unknown>): Rule {
+function itemsOf(dto: Type<unknown>, most = Infinity): Rule {
   return rule({ type: [dto] }, (value) => {
     if (!Array.isArray(value)) return 'must be a list';
+    if (value.length > most) return `must have at most ${most} items`;
     for (const [at, item] of value.entries()) {
       const reason = validatorOf(dto).nested(item);
       if (reason !== undefined) return `item ${at}: ${reason}`;
@@ -72,6 +75,20 @@ class ResultDto {
 
   @OptionalField(ANY_VALUE, { ...JSON_VALUE, description: 'Notes of the worker for a replay' })
   replay?: unknown;
+}
+
+class TryDto {
+  @Field(RUN_NAME, { example: 'refund', description: 'The name of the effect' })
+  name!: string;
+
+  @Field(wholeNumber(0), { example: 840, description: 'The time that its function took' })
+  ms!: number;
+
+  @Field(wholeNumber(0), { example: 2, description: 'The time from its end until this request' })
+  ago_ms!: number;
+
+  @OptionalField(TEXT, { description: `Cut after ${LIMITS.timelineErrorCharacters} characters` })
+  error?: string | null;
 }
 
 class StartDto extends NewRunDto {
@@ -188,6 +205,11 @@ class ReportDto {
   @OptionalField(itemsOf(ResultDto))
   results?: readonly ResultDto[] | null;
 
+  @OptionalField(itemsOf(TryDto, LIMITS.runReportTries), {
+    description: 'The finished tries of effects, for the timeline',
+  })
+  tries?: readonly TryDto[] | null;
+
   @OptionalField(itemsOf(StartDto), { description: 'Sleeps and children. Each name starts once' })
   starts?: readonly StartDto[] | null;
 
@@ -223,6 +245,7 @@ export function readReport(given: unknown, at: number, fitting: (json: string) =
     seq,
     events,
     results,
+    tries,
     starts,
     take,
     progress,
@@ -252,12 +275,17 @@ export function readReport(given: unknown, at: number, fitting: (json: string) =
       replayJson: replay === undefined ? undefined : stringifyExactJson(replay),
       valueJson: value === undefined ? undefined : fitting(stringifyExactJson(value)),
     })),
+    tries: tries?.length ? tries.map(tryOf) : undefined,
     starts: starts?.length ? starts.map((start) => startOf(start, fitting)) : undefined,
     take: take ? { name: take.name, topic: take.topic ?? undefined } : undefined,
     hasProgressed: progress || undefined,
     stay: stay ? { isIdle: stay.idle, ...pointOf(stay, `${field}.stay`) } : undefined,
     end: end ? endOf(end, `${field}.end`) : undefined,
   };
+}
+
+function tryOf({ name, ms, ago_ms: agoMs, error }: TryDto): EffectTry {
+  return { name, ms, agoMs, error: typeof error === 'string' ? timelineError(error) : undefined };
 }
 
 function startOf(start: StartDto, fitting: (json: string) => string): WaitStart | SleepClose {

@@ -9,11 +9,19 @@ import { RetryPlans } from './retry-plans';
 import { RunListsController } from './run-lists.controller';
 import { RunReads } from './run-reads';
 import { RunsController } from './runs.controller';
+import { TimelineController } from './timeline.controller';
 import { WorkersController } from './workers.controller';
 
 @Module({
   imports: [AuthModule, ClaimsModule, WritesModule],
-  controllers: [RunsController, RunListsController, WorkersController, NewsController, PermitsController],
+  controllers: [
+    RunsController,
+    RunListsController,
+    WorkersController,
+    NewsController,
+    PermitsController,
+    TimelineController,
+  ],
   providers: [RetryPlans, LiveRuns, RunReads],
 })
 export class RunsModule {}

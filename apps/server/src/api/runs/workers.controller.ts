@@ -175,6 +175,9 @@ class ClaimedRunView extends JournalView {
   })
   can_receive?: true;
 
+  @ApiProperty({ required: false, example: true, description: 'All nodes accept the tries of a report' })
+  timeline?: true;
+
   @ApiProperty({ type: LeaseView, description: 'The lease of the thread' })
   lease!: LeaseView;
 
@@ -425,9 +428,11 @@ export class WorkersController {
     const suspect = run.value('suspect') === true ? '"suspect":true,' : '';
     const clock = this.engine.testClock ? `"test_clock_ms":${this.engine.testClock.nowMs()},` : '';
     const fence = tenancy ? `"tenancy":${JSON.stringify(tenancy)},` : '';
-    // The same rules have brought the tenancy and messages. If a proxy drops the header, no worker could continue the run.
+    // The same rules have brought the tenancy, timelines and messages.
+    const timeline = tenancy ? '"timeline":true,' : '';
+    // If a proxy drops the header, no worker could continue the run.
     const receives = tenancy && supportsWakes(headers) ? '"can_receive":true,' : '';
-    return `{"run":${runJson(run)},${listener}${suspect}${fence}${receives}${clock}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
+    return `{"run":${runJson(run)},${listener}${suspect}${fence}${receives}${timeline}${clock}${keys},${past},"trace":${trace},"restart":${restart},"lease":${leaseJson(lease)},${journal}}`;
   }
 }
 
