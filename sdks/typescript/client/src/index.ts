@@ -107,6 +107,7 @@ export {
   type RunMessage,
   type RunQuestion,
   type RunStatus,
+  type RunTimelineItem,
   type RunTrigger,
   type RunWait,
   validOutput,

@@ -127,7 +127,18 @@ from .options import (
 )
 from .pages import AsyncPages, Pages
 from .runs import AsyncRuns, Runs
-from .runs._run import Run, RunAnswer, RunEvent, RunMessage, RunQuestion, RunStatus, RunTask, RunWait, valid_output
+from .runs._run import (
+    Run,
+    RunAnswer,
+    RunEvent,
+    RunMessage,
+    RunQuestion,
+    RunStatus,
+    RunTask,
+    RunTimelineItem,
+    RunWait,
+    valid_output,
+)
 from .runs._triggers import AsyncTriggers, Trigger, TriggerDefinition, Triggers
 from .runs.context import AsyncRunContext, RunContext, current_run
 from .search import AsyncEmbed, Embed, SearchHit, SearchOptions, VectorField, VectorSettings
@@ -253,6 +264,7 @@ __all__ = [
     "QuestionTimeoutError",
     "RetryLater",
     "RunWait",
+    "RunTimelineItem",
     "ChildOptions",
     "RunInterrupted",
     "RunMessage",

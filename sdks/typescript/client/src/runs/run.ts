@@ -30,6 +30,22 @@ export interface RunWait {
   readonly until: string | null;
 }
 
+/** A period in the timeline of a run. */
+export interface RunTimelineItem {
+  /** Each try of a function of `once` is an `effect`. `backoff` is the delay after a failure. */
+  readonly type: 'queue' | 'attempt' | 'effect' | 'question' | 'sleep' | 'child' | 'receive' | 'backoff';
+  /** The name of the effect or the wait. */
+  readonly name: string | null;
+  /** The time at which it began, RFC 3339. */
+  readonly start: string;
+  /** The time at which it ended; `null` while it is open. */
+  readonly end: string | null;
+  /** A short text of its error; otherwise `null`. */
+  readonly error: string | null;
+  /** Of a `queue`: the reason for which the run has waited. */
+  readonly reason?: string;
+}
+
 /** A message that `receive` has taken. */
 export interface RunMessage<Input = unknown> {
   /** The id of the run as which it was sent. */

@@ -15,6 +15,7 @@ import {
   type Run,
   type RunEvent,
   type RunStatus,
+  type RunTimelineItem,
   STATUSES,
 } from './run.js';
 import { Triggers } from './triggers.js';
@@ -198,6 +199,11 @@ export class Runs<Input = unknown, Output = unknown> {
   /** Returns a run. */
   async get(id: string): Promise<Run<Input, Output>> {
     return this.runOf(await this.single.get(id));
+  }
+
+  /** Returns the periods of a run in the order of their starts: its time in the queue, and its attempts, effects and waits. */
+  async timeline(id: string): Promise<RunTimelineItem[]> {
+    return [...(await this.single.timeline(id))];
   }
 
   /** Returns the matching runs in the order of sending. With a pattern, `thread`, `parent`, `takenBy`, `taken` and `trigger` are refused. */

@@ -19,7 +19,7 @@ from .._transport import AsyncTransport, Transport
 from ..errors import MAX_SECONDS, ConfigurationError
 from ..options import SendOptions, ServeOptions
 from ._protocol.routes import Routes, needs_namespace
-from ._run import Run, RunEvent, RunStatus, checked_name, child_fields, seconds_from_now
+from ._run import Run, RunEvent, RunStatus, RunTimelineItem, checked_name, child_fields, seconds_from_now
 from ._triggers import AsyncTriggers, Triggers
 from ._worker.worker import Worker
 from .context import AsyncRunContext, RunContext
@@ -119,6 +119,10 @@ class AsyncRuns(_Runs):
     async def get(self, id: str) -> Run:
         """Returns a run."""
         return await self._routes.get(id)
+
+    async def timeline(self, id: str) -> builtins.list[RunTimelineItem]:
+        """Returns the periods of a run by their starts: its time in the queue, and its attempts, effects and waits."""
+        return [*await self._routes.timeline(id)]
 
     async def list(
         self,
@@ -227,6 +231,10 @@ class Runs(_Runs):
     def get(self, id: str) -> Run:
         """Returns a run."""
         return complete(self._routes.get(id))
+
+    def timeline(self, id: str) -> builtins.list[RunTimelineItem]:
+        """Like ``AsyncRuns.timeline``."""
+        return [*complete(self._routes.timeline(id))]
 
     def list(
         self,

@@ -53,6 +53,26 @@ class RunWait(WireModel):
     """The time at which the wait ends."""
 
 
+class RunTimelineItem(WireModel):
+    """A period in the timeline of a run."""
+
+    type: str
+    """``queue``, ``attempt``, ``effect``, ``question``, ``sleep``, ``child``, ``receive`` or ``backoff``.
+
+    Each try of a function of ``once`` is an ``effect``. ``backoff`` is the delay after a failure.
+    """
+    name: str | None = None
+    """The name of the effect or the wait."""
+    start: str
+    """The time at which it began."""
+    end: str | None = None
+    """The time at which it ended; ``None`` while it is open."""
+    error: str | None = None
+    """A short text of its error."""
+    reason: str | None = None
+    """Of a ``queue``: the reason for which the run has waited."""
+
+
 class RunMessage(WireModel):
     """A message that a handler has taken with ``receive``."""
 

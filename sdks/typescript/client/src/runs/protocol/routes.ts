@@ -22,6 +22,7 @@ import {
   type RunEvent,
   type RunMessage,
   type RunQuestion,
+  type RunTimelineItem,
   type RunTrigger,
   type RunWait,
 } from '../run.js';
@@ -367,6 +368,10 @@ export class RunRoutes {
     return pageOf(await this.request('GET', `?${new URLSearchParams(search).toString()}`));
   }
 
+  async timeline(id: string): Promise<readonly RunTimelineItem[]> {
+    return pageOf<RunTimelineItem>(await this.request('GET', `${pathOf(id)}/timeline`)).items;
+  }
+
   answer(id: string, question: string, value: unknown): Promise<RunJson> {
     return this.object('POST', `${pathOf(id)}/answers`, { question, value }, once());
   }
@@ -552,9 +557,7 @@ export class RunRoutes {
     const all = { ...headers, ...(body !== undefined && { 'content-type': 'application/json' }) };
     const response = await sender
       .send({ method, path: this.root + path, headers: all, body, ...options }, { signal })
-      .catch((error: unknown) =>
-        explainOldServer(error, this.isPool ? 'pools' : path.endsWith('/retry') ? 'retry' : 'runs'),
-      );
+      .catch((error: unknown) => explainOldServer(error, this.isPool ? 'pools' : featureOf(path)));
     const position = session && positionOf(response);
     if (position !== undefined) session?.saw(this.ns.name, position);
     return response;
@@ -566,7 +569,11 @@ const MISSING_FEATURES = {
   pools: 'this server has no pools; upgrade it, or name a namespace instead of a pattern',
   retry: "this server can't continue failed runs; upgrade it, or send a run with retryOf",
   triggers: 'this server has no triggers; upgrade it',
+  timeline: 'this server has no timelines; upgrade it',
 };
+
+const featureOf = (path: string): keyof typeof MISSING_FEATURES =>
+  (['retry', 'timeline'] as const).find((feature) => path.endsWith(`/${feature}`)) ?? 'runs';
 
 export function explainOldServer(error: unknown, feature: keyof typeof MISSING_FEATURES): never {
   if (!(error instanceof UnknownRouteError) || error.code !== 'unknown_route') throw error;

@@ -30,7 +30,7 @@ from ...lease import AsyncLease, Lease, claimed_lease, lease_time
 from ...models import LeaseRecord
 from ...options import Fence, Retry
 from ...watch._event_stream import EventStreamParser
-from .._run import STATUSES, Run, RunEvent, checked_name, checked_time
+from .._run import STATUSES, Run, RunEvent, RunTimelineItem, checked_name, checked_time
 
 # Shorter than the idle timeout of most proxies.
 _WAIT_SECONDS = 50
@@ -51,6 +51,7 @@ _PAGE_RUNS = 1_000
 _POLL_SECONDS = 0.05
 _CHECK_ENDPOINT = "check that the endpoint is an AgentState node"
 _OLD_SERVER = "this server has no routes for runs; upgrade the server before the SDK, or use the SDK of version 0.2"
+_NO_TIMELINES = "this server has no timelines; upgrade it"
 
 
 class ClaimedRun(NamedTuple):
@@ -159,6 +160,10 @@ class Routes:
             # The commit positions of different namespaces are unrelated.
             ordered.sort(key=lambda fields: fields.get("created_at") or "")
         return [self._validated(fields) for fields in ordered]
+
+    async def timeline(self, id: str) -> Sequence[RunTimelineItem]:
+        response = await self._get(f"{_path_of(id)}/timeline")
+        return [RunTimelineItem.model_validate(item) for item in _parsed(response.content, list)]
 
     async def answer(self, id: str, question_id: str, value: Any) -> Run:
         content = json_of({"question": question_id, "value": value})
@@ -323,7 +328,7 @@ class Routes:
         try:
             response: Answer = await result_of(self.transport.send(request))
         except UnknownRouteError as error:
-            raise _explained(error) from None
+            raise _explained(error, _NO_TIMELINES if request.path.endswith("/timeline") else _OLD_SERVER) from None
         if self.transport.session is not None:
             self.transport.session.saw(self.ns.name, response.position)
         return response
@@ -335,7 +340,7 @@ class Routes:
                 return await self.transport.open(request, _SILENCE_SECONDS, may_be_direct=True)
             return self.transport.open(request, _SILENCE_SECONDS)
         except UnknownRouteError as error:
-            raise _explained(error) from None
+            raise _explained(error, _OLD_SERVER) from None
 
 
 def namespace_path(ns: str) -> str:
@@ -353,9 +358,9 @@ def _path_of(id: str) -> str:
     return f"/{quote(checked_name('id of a run', id), safe='')}"
 
 
-def _explained(error: UnknownRouteError) -> UnknownRouteError:
+def _explained(error: UnknownRouteError, detail: str) -> UnknownRouteError:
     """The 404 of a gateway has no code."""
-    return UnknownRouteError({**error.problem, "detail": _OLD_SERVER}) if error.code else error
+    return UnknownRouteError({**error.problem, "detail": detail}) if error.code else error
 
 
 def _parsed(content: bytes, kind: type) -> Any:
