@@ -15,9 +15,9 @@ export class TimelineItems {
   private readonly waits = new Map<string, { readonly item: Item; seenMs: number }>();
   private readonly receives = new Map<string | undefined, Item>();
   private readonly tries = new Map<string | undefined, Item>();
-  /** The time of the first mark behind each gap. */
-  private readonly gapEndsMs: number[] = [];
-  private isInGap = false;
+  /** For each gap: the number of items before it, and the last time before it. */
+  private readonly gaps: { readonly at: number; readonly sinceMs: number }[] = [];
+  private lastMs = 0;
 
   constructor(
     private readonly run: StoredRun,
@@ -25,9 +25,9 @@ export class TimelineItems {
   ) {}
 
   add(mark: Mark | 'gap'): void {
-    if (mark !== 'gap' && this.isInGap) this.gapEndsMs.push(mark.startMs);
-    this.isInGap = mark === 'gap';
-    if (mark !== 'gap') this.addMark(mark);
+    if (mark === 'gap') return void this.gaps.push({ at: this.items.length, sinceMs: this.lastMs });
+    this.lastMs = mark.endMs;
+    this.addMark(mark);
   }
 
   /** Adds the current part of the open phase. */
@@ -44,8 +44,10 @@ export class TimelineItems {
     );
     const items = this.items.filter((item) => !lost.has(item));
     items.sort((left, right) => left.startMs - right.startMs || rankOf(left) - rankOf(right));
-    for (const endMs of this.gapEndsMs) {
-      const next = items.find(({ startMs }) => startMs >= endMs) ?? items.at(-1);
+    for (const { at, sinceMs } of this.gaps) {
+      // An attempt is marked at its end, so it can have begun before the gap.
+      const later = new Set(this.items.slice(at));
+      const next = items.find((item) => later.has(item) && item.startMs >= sinceMs) ?? items.at(-1);
       if (next) next.followsGap = true;
     }
     return items;
