@@ -70,7 +70,7 @@ export { type Difference, PastReads } from './features/forks/past-reads';
 export type { QuotaReport } from './features/quotas/fullest-namespaces';
 export { nextCronMs } from './features/triggers/cron';
 export { zoneNamed } from './features/triggers/zones';
-export type { RunsReport } from './features/runs/run-metrics-part';
+export type { RunMetrics, RunsReport } from './features/runs/run-metrics-part';
 export type { TracedCommand, WriteTracer } from './group/write-tracer';
 export { RegionChanged } from './cluster/region-change';
 export { OUTVOTED_KEY, readConfiguration } from './group/replica-rows';

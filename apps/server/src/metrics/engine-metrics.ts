@@ -1,9 +1,9 @@
 import { type Registry, Counter, Gauge, Histogram } from 'prom-client';
-import type { DiskStatus, JobReport, QuotaReport, RunsReport, WaitObserver } from '#replication';
+import type { DiskStatus, JobReport, QuotaReport, RunMetrics, WaitObserver } from '#replication';
 import { FAULT_REASONS } from '#transport';
 import { registerDiskMetrics } from './disk-metrics';
 import { registerQuotaMetrics } from './quota-metrics';
-import { registerRunMetrics, registerTriggerMetrics } from './run-metrics';
+import { registerAgentMetrics, registerRunMetrics, registerTriggerMetrics } from './run-metrics';
 import { FastHistogram, type Observations } from './fast-histogram';
 import { waitMetrics } from './wait-metrics';
 
@@ -122,8 +122,9 @@ export class EngineMetrics implements EngineObserver {
     registerQuotaMetrics(this.registry, () => (this.gauges ? report() : []));
   }
 
-  readRuns(report: () => Promise<RunsReport>): void {
-    registerRunMetrics(this.registry, report);
+  readRuns(runs: RunMetrics): void {
+    registerRunMetrics(this.registry, () => runs.report());
+    runs.onTiming(registerAgentMetrics(this.registry));
   }
 
   readTriggers(throttled: () => ReadonlyMap<string, number>): void {

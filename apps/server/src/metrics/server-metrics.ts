@@ -1,6 +1,7 @@
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import { Counter, Registry, collectDefaultMetrics, Gauge } from 'prom-client';
 import { programVersion } from '../config';
+import { BoundedLabels } from './bounded-labels';
 import { EngineMetrics } from './engine-metrics';
 import { OpMetrics } from './op-metrics';
 
@@ -121,30 +122,6 @@ export class ServerMetrics {
 
   private dropForeignNamespaces(): void {
     for (const ns of this.namespaces.retain(this.isLabelAllowed)) this.rateLimits.remove({ ns });
-  }
-}
-
-/** Replaces every value past the limit. */
-const OTHER_LABEL = 'other';
-
-/** Keeps the first `limit` values of a label and maps all others to `other`, because clients choose namespaces. */
-class BoundedLabels {
-  private readonly known = new Set<string>();
-
-  constructor(private readonly limit: number) {}
-
-  of(value: string): string {
-    if (this.known.has(value)) return value;
-    if (this.known.size >= this.limit) return OTHER_LABEL;
-    this.known.add(value);
-    return value;
-  }
-
-  /** Removes the values that are no longer allowed as labels, and returns them. */
-  retain(isAllowed: (value: string) => boolean): readonly string[] {
-    const removed = [...this.known].filter((value) => !isAllowed(value));
-    for (const value of removed) this.known.delete(value);
-    return removed;
   }
 }
 

@@ -90,7 +90,7 @@ async function openNode(context: NodeContext): Promise<Engine> {
     storage.isRoomAwaited = () => node.diskStatus().waits.length > 0;
     metrics.readGauges(() => gauges(node, data, bus));
     metrics.readQuotas(() => node.quotas.report());
-    metrics.readRuns(() => node.runs.report());
+    metrics.readRuns(node.runs);
     metrics.readTriggers(() => node.triggers.throttled());
     await shards.startOthers({
       httpPort: lifecycle.httpPort,

@@ -1,4 +1,4 @@
-import { RUN_IDS, UNFINISHED_STATUSES } from '#contracts';
+import { RUN_IDS, type RunTiming, UNFINISHED_STATUSES } from '#contracts';
 import type { NodeContext } from '../../cluster/node-context';
 import type { NodePart } from '../../cluster/node-part';
 import type { Replica } from '../../group/replica';
@@ -11,8 +11,14 @@ export interface RunsReport extends RunBacklog {
   readonly outcomes: Readonly<Record<'done' | 'stopped' | 'failed', number>>;
 }
 
+export interface RunMetrics {
+  report(): Promise<RunsReport>;
+  /** Sets the function that is called for each start of an attempt and each end of a run. */
+  onTiming(listener: (timing: RunTiming) => void): void;
+}
+
 export interface RunMetricsPart extends NodePart {
-  readonly operations: { report(): Promise<RunsReport> };
+  readonly operations: RunMetrics;
 }
 
 /** Reports the runs of the groups that this node leads, so that the sum of all nodes has each run once. */
@@ -21,8 +27,12 @@ export function runMetricsPart(context: NodeContext, reviews: Reviews): RunMetri
   const outcomes = { done: 0, stopped: 0, failed: 0 };
   // A new or restarted leader first applies entries of earlier terms, which may have been counted. It proposes only afterwards.
   const proposingTerms = new WeakMap<Replica, number>();
+  let onTiming: ((timing: RunTiming) => void) | undefined;
   return {
-    operations: { report: async () => ({ ...(await census.report()), outcomes }) },
+    operations: {
+      report: async () => ({ ...(await census.report()), outcomes }),
+      onTiming: (listener) => void (onTiming = listener),
+    },
     stage: (replica) => ({
       admit: () => {
         if (replica.isReadyLeader) proposingTerms.set(replica, replica.term);
@@ -31,6 +41,7 @@ export function runMetricsPart(context: NodeContext, reviews: Reviews): RunMetri
     }),
     applied(replica, changes) {
       if (proposingTerms.get(replica) !== replica.term) return;
+      for (const { runTimings = [] } of changes) for (const timing of runTimings) onTiming?.(timing);
       for (const { events } of changes)
         for (const event of events) {
           if (!event.id.startsWith(RUN_IDS.run)) continue;
