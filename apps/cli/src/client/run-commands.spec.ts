@@ -43,12 +43,15 @@ const linesOf = (out: string): unknown[] =>
 
 describe('runs list', () => {
   it('shows the namespace, the time and the cause of each failure', async () => {
-    script([runOf('a', { error: TRACEBACK }), runOf('b', { namespace: 't/b', successor: 'c' })]);
+    script([
+      runOf('a', { error: TRACEBACK, created_at: '2026-11-23T08:58:30.000Z' }),
+      runOf('b', { namespace: 't/b', successor: 'c' }),
+    ]);
     const { out } = await node.run(['runs', 'list', 't/*', '--status', 'failed', '--output', 'table']);
     expect(out.replace(/ +/g, ' ').split('\n')).toEqual([
-      'NAMESPACE ID THREAD STATUS ATTEMPT CHANGED ERROR',
-      't/a a a failed 1 2026-11-23T09:00:00Z ValueError: retired',
-      't/b b b retried 1 2026-11-23T09:00:00Z Error: closed',
+      'NAMESPACE ID THREAD STATUS ATTEMPT DURATION CHANGED ERROR',
+      't/a a a failed 1 1.5 min 2026-11-23T09:00:00Z ValueError: retired',
+      't/b b b retried 1 - 2026-11-23T09:00:00Z Error: closed',
       '',
     ]);
   });
@@ -65,6 +68,39 @@ describe('runs list', () => {
   });
 });
 
+describe('runs show', () => {
+  const done = runOf('a', { status: 'done', error: null });
+  const at = (seconds: number): string => new Date(Date.parse(TIME) + seconds * 1_000).toISOString();
+  const timeline = [
+    { type: 'queue', name: null, start: at(0), end: at(2), error: null, reason: 'no_worker' },
+    { type: 'attempt', name: '1', start: at(2), end: at(2.25), error: 'Error: 429\n    at handle' },
+    { type: 'attempt', name: '2', start: at(90), end: null, error: null, follows_gap: true },
+  ];
+
+  it('prints the timeline with the errors of earlier attempts', async () => {
+    script(done, timeline);
+    const { out } = await node.run(['runs', 'show', 't/a', 'a', '--output', 'table']);
+    expect(out.split('\n\n')[1]?.replace(/ +/g, ' ').trim().split('\n')).toEqual([
+      'START DURATION TYPE NAME DETAILS',
+      '+0 ms 2.0 s queue no free worker',
+      '+2.0 s 250 ms attempt 1 error: Error: 429',
+      '… items were left out (size limit)',
+      '+1.5 min open attempt 2',
+    ]);
+    script(done, timeline);
+    expect(linesOf((await node.run(['runs', 'show', 't/a', 'a'])).out)).toMatchObject([
+      { id: 'a', timeline },
+    ]);
+  });
+
+  it('prints the run of a server without timelines', async () => {
+    script(done, { status: 404, code: 'unknown_route' });
+    const { code, out, err } = await node.run(['runs', 'show', 't/a', 'a']);
+    expect([code, linesOf(out)]).toMatchObject([0, [{ id: 'a' }]]);
+    expect(err).toContain('the timeline is not available');
+  });
+});
+
 describe('messages and firings', () => {
   const dueTrigger = { id: 'daily', due_at: TIME, missed: 2 };
   const waits = [{ type: 'message', name: 'answer', until: null }];
@@ -75,9 +111,9 @@ describe('messages and firings', () => {
     script([taker, message]);
     const { out } = await node.run(['runs', 'list', 't/a', '--output', 'table']);
     expect(out.replace(/ +/g, ' ').split('\n')).toEqual([
-      'ID THREAD STATUS ATTEMPT CHANGED TRIGGER TOPIC TAKEN BY WORKER WAITS FOR INPUT',
-      'a a queued 1 2026-11-23T09:00:00Z daily message for answer null',
-      'b b taken 0 2026-11-23T09:00:00Z reply a null',
+      'ID THREAD STATUS ATTEMPT DURATION CHANGED TRIGGER TOPIC TAKEN BY WORKER WAITS FOR INPUT',
+      expect.stringMatching(/^a a queued 1 [\d.]+ \w+ 2026-11-23T09:00:00Z daily message for answer null$/),
+      'b b taken 0 0 ms 2026-11-23T09:00:00Z reply a null',
       '',
     ]);
     expect(linesOf((await node.run(['runs', 'list', 't/a'])).out)).toMatchObject([

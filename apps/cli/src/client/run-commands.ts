@@ -1,11 +1,13 @@
 import { Command, Option } from 'commander';
 import {
+  ApiError,
   type Client,
   ConfigurationError,
   type ListRunsOptions,
   type Run,
   type RunEvent,
   type Runs,
+  type RunTimelineItem,
   type RunWait,
   type SendOptions,
   stringifyJson,
@@ -15,6 +17,7 @@ import { CommandFailure, outAndWait, type Terminal, UsageError } from '../termin
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
 import { printJson, printObject, printTable, withWireNames } from './printing';
 import { type RetryOptions, retryRuns } from './run-retries';
+import { durationText, TIMELINE_HEAD, timelineRows } from './run-timeline';
 import { bodyOf, delaySeconds, jsonOf, momentOf, seconds, wholeNumber } from './values';
 
 const STATUSES = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'];
@@ -91,9 +94,20 @@ async function printRun(
   terminal: Terminal,
   work: (runs: Runs) => Promise<Run>,
 ): Promise<void> {
-  const run = await withRuns(ns, options, terminal, work);
-  if (forPeople(options, terminal)) printObject(terminal, { ...fieldsOf(run), waits_for: waitsOf(run) });
-  else printJson(terminal, fieldsOf(run));
+  printFields(terminal, options, await withRuns(ns, options, terminal, work));
+}
+
+function printFields(
+  terminal: Terminal,
+  options: ConnectionOptions,
+  run: Run,
+  timeline?: readonly RunTimelineItem[],
+): void {
+  if (!forPeople(options, terminal)) return printJson(terminal, { ...fieldsOf(run), timeline });
+  printObject(terminal, { ...fieldsOf(run), waits_for: waitsOf(run) });
+  if (!timeline) return;
+  terminal.out('\n');
+  printTable(terminal, TIMELINE_HEAD, timelineRows(timeline, causeOf));
 }
 
 function withFilter(command: Command, statuses: readonly string[]): Command {
@@ -131,6 +145,13 @@ function statusText({ status, successor, takenBy }: Run): string {
   return status === 'failed' && successor ? 'retried' : status;
 }
 
+/** A retry has changed its failed run, so that one no longer has the time of its end. */
+function durationOf({ status, successor, createdAt, updatedAt }: Run): string {
+  if (successor) return '-';
+  const isFinished = ['done', 'stopped', 'failed'].includes(status);
+  return durationText((isFinished ? Date.parse(updatedAt) : Date.now()) - Date.parse(createdAt));
+}
+
 function printRuns(terminal: Terminal, ns: string, { status }: ListRunsOptions, all: readonly Run[]): void {
   const columns: Record<string, (run: Run) => string> = {
     ...(ns.endsWith('*') && { NAMESPACE: (run) => run.namespace ?? '' }),
@@ -138,6 +159,7 @@ function printRuns(terminal: Terminal, ns: string, { status }: ListRunsOptions, 
     THREAD: (run) => run.thread,
     STATUS: statusText,
     ATTEMPT: (run) => `${run.attempts}`,
+    DURATION: durationOf,
     CHANGED: (run) => run.updatedAt.replace(/\.\d+Z$/, 'Z'),
     ...(all.some(({ trigger }) => trigger) && { TRIGGER: (run) => run.trigger?.id ?? '' }),
     ...(all.some(({ topic }) => topic) && { TOPIC: (run) => run.topic ?? '' }),
@@ -191,10 +213,18 @@ function retryCommand(terminal: Terminal): Command {
 }
 
 function showCommand(terminal: Terminal): Command {
-  return subcommand('show', 'print a run with its waits, questions, output and error', 'message-1')
+  return subcommand('show', 'print a run with its waits, questions, output, error and timeline', 'message-1')
     .argument('<id>', 'id of the run')
     .action((ns: string, id: string, options: ConnectionOptions) =>
-      printRun(ns, options, terminal, (runs) => runs.get(id)),
+      withRuns(ns, options, terminal, async (runs) => {
+        const run = await runs.get(id);
+        // Older servers have no timelines, and neither has a cluster during its upgrade.
+        const timeline = await runs.timeline(id).catch((error: unknown) => {
+          if (!(error instanceof ApiError)) throw error;
+          return void terminal.err(`the timeline is not available: ${error.message}\n`);
+        });
+        printFields(terminal, options, run, timeline);
+      }),
     );
 }
 
