@@ -18,6 +18,7 @@ export interface ListedRun extends Pick<
   readonly trigger?: { readonly id: string } | null;
   readonly waits_for: Run['waitsFor'];
   readonly created_seq: number;
+  readonly created_at: string;
   readonly updated_at: string;
 }
 

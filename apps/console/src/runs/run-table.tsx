@@ -4,9 +4,9 @@ import type { RunState } from '../conversations/runs/stored-run';
 import { hrefOfRun } from '../conversations/runs/threads';
 import { StatusBadge } from '../conversations/status';
 import { causeOf } from '../values/cause';
-import { count, dayAndClock } from '../values/format';
+import { count, dayAndClock, exactDuration } from '../values/format';
 import { clipped } from '../values/json';
-import { Relative } from '../values/labels';
+import { Relative, useNow } from '../values/labels';
 
 interface Props {
   readonly runs: readonly ListedRun[];
@@ -35,10 +35,12 @@ export function RunTable({ runs, selected, onSelect }: Props): ReactNode {
               />
             </th>
             <th>Thread</th>
+            <th className="wide-only">Run</th>
             <th>Namespace</th>
             <th className="wide-only">Agent</th>
             <th>Status</th>
             <th className="wide-only">Cause or wait</th>
+            <th className="number wide-only">Duration</th>
             <th className="number wide-only">Changed</th>
           </tr>
         </thead>
@@ -91,6 +93,9 @@ function Row({ run, isSelected, onToggle }: RowProps): ReactNode {
           )}
         </a>
       </td>
+      <td className="muted wide-only" title={id}>
+        <bdi>{clipped(id, 16)}</bdi>
+      </td>
       <td>{namespace}</td>
       <td className="muted wide-only">
         <bdi>{agent ?? '–'}</bdi>
@@ -101,11 +106,22 @@ function Row({ run, isSelected, onToggle }: RowProps): ReactNode {
       <td className="muted wide-only reason">
         <bdi>{reasonOf(run)}</bdi>
       </td>
+      <td className="number wide-only">
+        <Duration run={run} />
+      </td>
       <td className="number muted wide-only">
         <Relative ts={run.updated_at} />
       </td>
     </tr>
   );
+}
+
+/** A retry has changed its failed run, so that one no longer has the time of its end. */
+function Duration({ run }: { run: ListedRun }): ReactNode {
+  const nowMs = useNow();
+  if (run.successor) return '–';
+  const isFinished = ['done', 'stopped', 'failed'].includes(run.status);
+  return exactDuration((isFinished ? Date.parse(run.updated_at) : nowMs) - Date.parse(run.created_at));
 }
 
 function stateOf({ status, successor, taken_by: takenBy, waits_for: waits }: ListedRun): RunState {

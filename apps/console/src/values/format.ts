@@ -27,5 +27,13 @@ export function duration(ms: number): string {
   return seconds < 86_400 ? `${Math.floor(seconds / 3_600)} h` : `${Math.floor(seconds / 86_400)} d`;
 }
 
+/** Like {@link duration}, but exact enough to compare the steps of a run. */
+export function exactDuration(ms: number): string {
+  if (ms < 1_000) return `${Math.max(0, ms)} ms`;
+  if (ms < 60_000) return `${number(ms / 1_000)} s`;
+  if (ms < 3_600_000) return `${number(ms / 60_000)} min`;
+  return ms < 86_400_000 ? `${number(ms / 3_600_000)} h` : `${number(ms / 86_400_000)} d`;
+}
+
 /** The trace id of a W3C `traceparent`, which all spans of a trace share. */
 export const traceId = (traceparent: string): string => traceparent.split('-')[1] ?? traceparent;

@@ -19,6 +19,7 @@ import { QuestionCard } from './question-card';
 import type { StoredRun } from './stored-run';
 import { Waits } from './waits';
 import { Firing, TakenMessages } from './wakes';
+import { Timeline } from './waterfall';
 
 /** An idle worker claims a run within milliseconds. */
 const UNCLAIMED_MS = 5_000;
@@ -74,6 +75,7 @@ export function RunView({ shown, all }: { shown: ShownRun; all: readonly ShownRu
       {run.hasChildren && <Children ns={ns} run={run} />}
       {attempts > 0 && <TakenMessages ns={ns} run={run} />}
       {attempts > 0 && <Effects ns={ns} shown={shown} />}
+      <Timeline ns={ns} run={run} isOpenAtFirst={id === target} />
     </section>
   );
 }
