@@ -41,7 +41,7 @@ test_package() {
   .venv/bin/python -m build --quiet --wheel --no-isolation --outdir "$folder" .
   .venv/bin/uv venv --quiet --python "$(command -v "$python")" "$folder/venv"
   .venv/bin/uv pip install --quiet --python "$folder/venv" "$folder"/*.whl \
-    'pytest>=9,<10' 'pytest-xdist>=3.6,<4' 'pyyaml>=6,<7'
+    'pytest>=9,<10' 'pytest-xdist>=3.6,<4' 'pyyaml>=6,<7' 'opentelemetry-sdk>=1.30,<2'
   "$folder/venv/bin/python" --version
   "$folder/venv/bin/pytest" "${pytest_options[@]}" -o 'pythonpath=tests ../testkit' -o cache_dir="$folder/cache" "${@:2}"
 }

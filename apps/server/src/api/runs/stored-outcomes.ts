@@ -46,7 +46,7 @@ interface Body {
   } | null;
 }
 
-const RECORDS: readonly unknown[] = ['successor', 'tries', 'causes'];
+const RECORDS: readonly unknown[] = ['successor', 'tries', 'causes', 'spans'];
 
 function kindOf({ kind, call, value, replay }: Body): StoredResult['kind'] {
   if (kind === 'messages' || (kind === 'sleep' && value?.messages !== undefined)) return 'receive';

@@ -1,6 +1,7 @@
 // The errors of handlers as JSON and as text.
 import * as sdkErrors from '../errors.js';
 import { stringifyJson } from '../json.js';
+import { beginningOf } from '../unicode.js';
 import { textOf } from '../work.js';
 import type { OnceOptions } from './context.js';
 import { matchByName } from './fallbacks/error-names.js';
@@ -30,6 +31,7 @@ type OnMissing = (what: string) => Error;
 const TEXT_CHARACTERS = 16_384;
 /** The server keeps 16,384 characters of an error, and an explanation can follow the trace. */
 const TRACE_CHARACTERS = 15_000;
+const SUMMARY_BYTES = 200;
 const CAUSES = 8;
 const FIELDS = 32;
 /** These members of an HTTP client's errors can contain credentials. */
@@ -72,6 +74,15 @@ export function causesOf(error: unknown): readonly unknown[] {
       if (next !== undefined && found.size <= CAUSES) found.add(next);
   }
   return [...found];
+}
+
+export const classNameOf = (error: unknown): string => (Object(error) as { readonly constructor?: { readonly name?: string } }).constructor?.name || 'Error';
+
+/** Returns the class of an error, and the beginning of its message. */
+export function summaryOf(error: unknown): string {
+  const text = textOf(error);
+  const name = classNameOf(error);
+  return beginningOf(text === name ? name : `${name}: ${text}`, SUMMARY_BYTES);
 }
 
 /** A long message loses its middle, because the stack follows it. */

@@ -3,7 +3,27 @@ const OPEN_TELEMETRY = Symbol.for('opentelemetry.js.api.1');
 
 type Carrier = Record<string, string | undefined>;
 
+/** The parts of the OpenTelemetry API that workers use. */
+export interface Span {
+  isRecording(): boolean;
+  setAttribute(name: string, value: string): void;
+  setStatus(status: { readonly code: number; readonly message: string }): void;
+  recordException(error: Required<Pick<Error, 'name' | 'message' | 'stack'>>): void;
+  end(timeMs?: number): void;
+}
+
+interface SpanOptions {
+  readonly attributes: Readonly<Record<string, string | number | undefined>>;
+  readonly startTime?: number;
+}
+
+export interface Tracer {
+  startSpan(name: string, options: SpanOptions, context: unknown): Span;
+  startActiveSpan<Result>(name: string, options: SpanOptions, work: (span: Span) => Result): Result;
+}
+
 interface Tracing {
+  readonly trace?: { getTracer(name: string): Tracer };
   readonly context?: { active(): unknown; with<Result>(context: unknown, work: () => Result): Result };
   readonly propagation?: {
     inject(context: unknown, carrier: Carrier, setter: typeof SETTER): void;
@@ -23,6 +43,11 @@ const GETTER = {
 };
 
 const tracing = (): Tracing => (globalThis as { [OPEN_TELEMETRY]?: Tracing })[OPEN_TELEMETRY] ?? {};
+
+/** Returns `undefined` unless the program has registered a tracer provider. */
+export const tracerOf = (library: string): Tracer | undefined => tracing().trace?.getTracer(library);
+
+export const activeContext = (): unknown => tracing().context?.active();
 
 /** Makes a span of another process the parent of the spans that a function starts. */
 export function withTraceparent<Result>(traceparent: string | null, work: () => Result): Result {

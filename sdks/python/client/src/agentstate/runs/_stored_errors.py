@@ -15,8 +15,10 @@ from uuid import UUID
 from pydantic_core import InitErrorDetails, PydanticCustomError, ValidationError
 
 from .._calls import json_of
+from .._input.unicode import beginning_of
 
 _VALUE_BYTES = 16_384
+_SUMMARY_BYTES = 200
 _FIELDS = 32
 _CAUSES = 2
 # These attributes of an HTTP client's errors can contain credentials.
@@ -45,6 +47,20 @@ def causes_of(error: BaseException, *, with_contexts: bool = False) -> list[Base
     return found
 
 
+def message_of(error: BaseException) -> str:
+    try:
+        return str(error)
+    except Exception:
+        return "an error without a text"
+
+
+def summary_of(error: BaseException) -> str:
+    """Returns the class of an error, and the beginning of its message."""
+    name = type(error).__name__
+    message = message_of(error)
+    return beginning_of(f"{name}: {message}" if message else name, _SUMMARY_BYTES)
+
+
 def _is_storable(value: Any) -> bool:
     try:
         return len(content := json_of(value)) <= _VALUE_BYTES and json.loads(content) == value
@@ -64,7 +80,7 @@ def stored_error(error: BaseException, depth: int = 0) -> dict[str, Any]:
     stored: dict[str, Any] = {
         "class": type(error).__name__,
         "python": [_name_of(kind) for kind in type(error).__mro__ if issubclass(kind, Exception)],
-        "message": str(error)[:_VALUE_BYTES],
+        "message": message_of(error)[:_VALUE_BYTES],
         "args": [_stored_argument(value, depth) for value in [*_arguments_of(error)][:_FIELDS]],
         "fields": fields,
         "parts": {name: _numbers_of(value) for name, value in parts.items()},

@@ -20,6 +20,7 @@ import type { Closing } from '../replay/messages.js';
 import { type ClaimedRun, type JournalPage, type Outcomes, triggerOf } from '../protocol/routes.js';
 import { type OutputEvent, type RunMessage, validOutput } from '../run.js';
 import type { Slots } from '../slots.js';
+import { Spans } from './spans.js';
 import { Stay } from './stay.js';
 import { causesOf, isErrorOf } from '../stored-errors.js';
 import { Waits } from './calls/waits.js';
@@ -90,6 +91,7 @@ function fieldsOf(claimed: ClaimedRun): ClaimedFields {
 
 export class Attempt {
   readonly driver: Driver;
+  readonly spans: Spans;
   outcome: Outcome = { output: null };
   readonly unread: UnreadErrors;
   private hasFinished = false;
@@ -123,7 +125,8 @@ export class Attempt {
       () => worker.slots.acquit(claimed),
     );
     this.driver = driver;
-    this.parts = { claimed, driver, journal, output: new Output(reports), reports, ...log };
+    this.spans = new Spans(claimed, journal);
+    this.parts = { claimed, driver, journal, output: new Output(reports), reports, spans: this.spans, ...log };
     this.unread = new UnreadErrors(this.parts);
     this.earlier = new EarlierSteps(this.parts, worker.version);
     this.effects = new Effects(this.parts, {
@@ -304,6 +307,7 @@ export class Attempt {
 
   async report(end: AttemptEnd): Promise<void> {
     const { journal, reports } = this.parts;
+    this.spans.leaveWaits(end.type === 'done' || end.type === 'fail' || this.driver.reason === 'stopped');
     // Without its notes, the next attempt or a successor could take another path.
     if (end.type !== 'done')
       await journal.save().catch((error: unknown) => {
@@ -317,6 +321,7 @@ export class Attempt {
   private perform(action: OuterAction): void {
     switch (action.type) {
       case 'note':
+        if (action.note.type === 'revoke') this.spans.revoke(action.note.call);
         return this.parts.journal.addNote(action.note);
       case 'keep':
         return this.effects.errors.keep(action.id, action.isTentative);

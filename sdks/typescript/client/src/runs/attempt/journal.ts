@@ -126,7 +126,7 @@ export class Journal {
   }
 
   /** Replaces a record of the worker. It has the form of an error without a value, which older workers ignore. */
-  setRecord(name: string, call: 'tries' | 'causes', replay: ReplayHints): void {
+  setRecord(name: string, call: 'tries' | 'causes' | 'spans', replay: ReplayHints): void {
     this.unsavedErrors.set(placeOf('error', name, call), { name, call, replay });
   }
 

@@ -3,6 +3,7 @@ import type { Journal } from './journal.js';
 import type { Reports } from '../protocol/outbox.js';
 import type { Output } from './output/output.js';
 import type { ClaimedRun } from '../protocol/routes.js';
+import type { Spans } from './spans.js';
 
 /** The ways in which an attempt shows a problem to the operator of its worker. */
 export interface AttemptLog {
@@ -18,4 +19,5 @@ export interface AttemptParts extends AttemptLog {
   readonly journal: Journal;
   readonly output: Output;
   readonly reports: Reports;
+  readonly spans: Spans;
 }

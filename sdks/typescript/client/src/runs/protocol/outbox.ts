@@ -4,6 +4,7 @@ import { isTransient } from '../../transport/sender.js';
 import { wellFormedJson } from '../../unicode.js';
 import { RunClock } from './clock.js';
 import type { ClaimedRun, Reported, RunRoutes, StoredQuestion, StoredResult } from './routes.js';
+import { TryLog } from './try-log.js';
 import type { OutputEvent, RunEvent, RunMessage } from '../run.js';
 
 export type Message = Pick<OutputEvent, 'data' | 'step'> & { readonly type: RunEvent['type'] };
@@ -52,6 +53,7 @@ const START_CHARACTERS = 256;
 const REQUESTS_IN_FLIGHT = 4;
 /** Above this size of a run's unsent output, `emit` waits even with `wait: false`. */
 const BUFFER_CHARACTERS = 1_048_576;
+const CUT_OFF = 'the attempt has ended before this function';
 
 export const isOverQuota = (error: unknown): boolean =>
   error instanceof ApiError && error.code === 'quota_exceeded';
@@ -79,6 +81,7 @@ export class Reports {
   /** Whether `max_running` has kept the run idle at its last `stay`. */
   isHeldBack = false;
   readonly clock: RunClock;
+  readonly tries: TryLog;
   private readonly waiting: Item[] = [];
   private waitingCharacters = 0;
   private sent: readonly Item[] = [];
@@ -94,6 +97,7 @@ export class Reports {
     private readonly interrupt: (reason: 'stopped' | 'lost') => void,
   ) {
     this.clock = new RunClock(claimed.test_clock_ms);
+    this.tries = new TryLog(claimed.timeline === true);
   }
 
   get isReady(): boolean {
@@ -160,6 +164,7 @@ export class Reports {
 
   end(end: AttemptEnd): Promise<void> {
     const needsOutput = end.type === 'done' || end.type === 'wait';
+    this.tries.endAll(end.type === 'wait' ? undefined : CUT_OFF);
     return this.add({ field: 'end', json: wellFormedJson(end), needsOutput, isAwaited: true });
   }
 
@@ -171,9 +176,12 @@ export class Reports {
 
   /** Returns the next report; `undefined` if its first item needs more room. */
   take(room: number, mustFit: boolean): string | undefined {
+    const tries = this.tries.take();
+    // The tries of a request's first report need no room, so they never split it.
+    const itemRoom = mustFit ? room - tries.length : room;
     let [count, characters] = [0, 0];
     for (const { field, json } of this.suspects > 0 ? this.waiting.slice(0, 1) : this.waiting) {
-      if (characters + json.length > room && (count > 0 || mustFit)) break;
+      if (characters + json.length > itemRoom && (count > 0 || mustFit)) break;
       [count, characters] = [count + 1, characters + json.length];
       // The server applies it last, and appends the events of its questions.
       if (field === 'stay') break;
@@ -194,7 +202,7 @@ export class Reports {
     const values = (['progress', 'take', 'stay', 'end'] as const).map(
       (name) => joined(name) && `"${name}":${joined(name)}`,
     );
-    return `{${[head, ...lists, ...values].filter(Boolean).join(',')}}`;
+    return `{${[head, tries, ...lists, ...values].filter(Boolean).join(',')}}`;
   }
 
   accepted(response: Reported): void {
@@ -202,6 +210,7 @@ export class Reports {
     this.clock.follow(response.test_clock_ms);
     if (this.sent.some(({ field }) => field === 'stay')) this.isHeldBack = isHeldBack;
     this.seq += 1;
+    this.tries.accepted();
     for (const { onResponse, resolve } of this.settled()) {
       onResponse?.(response);
       resolve();
@@ -217,7 +226,7 @@ export class Reports {
       this.failure = error as Error;
       this.reject([...items, ...this.waiting.splice(0)], error);
       this.interrupt('lost');
-    } else if (only && items.length === 1 && isCertain) {
+    } else if (only && items.length === 1 && isCertain && !this.tries.withhold()) {
       this.reject(items, error);
     } else {
       this.waiting.unshift(...items);

@@ -110,6 +110,8 @@ export interface ReplayHints {
   readonly notes?: readonly StoredNote[];
   readonly tries?: StoredTries;
   readonly causes?: { readonly run: string; readonly attempt: number; readonly calls: readonly Cause[] };
+  /** By the places of the waits that have no span yet: their starts, in milliseconds since 1970. */
+  readonly spans?: Readonly<Record<string, number>>;
 }
 
 /** The failed tries of the effects with one name. */
@@ -203,6 +205,8 @@ export interface ClaimedRun extends JournalPage {
   readonly listener?: string;
   /** Absent until all nodes support messages. */
   readonly can_receive?: boolean;
+  /** Set if the server accepts the tries of effects. */
+  readonly timeline?: boolean;
   /** The run may have killed its last workers. */
   readonly suspect?: true;
   readonly lease: Lease;

@@ -1,6 +1,5 @@
 // A worker's turn on a thread, from the claim of its run to the report that ends the attempt.
 import type { StoredObject } from '../../objects.js';
-import { withTraceparent } from '../../sharing/trace.js';
 import { jsonBytes } from '../../streams/content.js';
 import { reasonOf } from '../../transport/waiting.js';
 import { Attempt, type WorkerParts } from '../attempt/attempt.js';
@@ -117,6 +116,7 @@ export class Turn {
     const { attempt, driver, claimed } = this;
     const { lease } = claimed;
     let end: AttemptEnd = { type: 'decline' };
+    let reported: AttemptEnd | undefined;
     try {
       const hasSlot = await isWithin(SLOT_WAIT_MS, this.worker.slots.admit(claimed));
       if (hasSlot) await attempt.load();
@@ -124,10 +124,7 @@ export class Turn {
       if (driver.reason === 'lost') throw reasonOf(lease.signal.aborted ? lease.signal : driver.signal);
       // Before the report, because a write can be refused before the response to that report arrives.
       if (end.type === 'done' || end.type === 'fail') attempts().finished.add(lease);
-      await attempt.report(end).catch((error: unknown) => {
-        if (!isRefusedContent(error)) throw error;
-        return attempt.report(this.failure(error, true));
-      });
+      reported = await this.reportEnd(end);
     } catch (error) {
       attempts().finished.delete(lease);
       // A run that was terminated or has timed out has already ended.
@@ -135,6 +132,7 @@ export class Turn {
     } finally {
       // The end has released the lease. After an error, a release would let the next claim repeat it at once.
       lease.letExpire();
+      attempt.spans.end(driver.reason === 'stopped' ? 'stopped' : (reported?.type ?? 'lost'));
       this.interrupt(INTERRUPTIONS[end.type] ?? 'ended');
       this.worker.slots.release(claimed);
     }
@@ -144,6 +142,19 @@ export class Turn {
       this.warn(
         'it was suspended while its handler worked; keep slow work within once or hold, or raise suspendAfterSeconds',
       );
+  }
+
+  /** Returns the end that the server has accepted. */
+  private async reportEnd(end: AttemptEnd): Promise<AttemptEnd> {
+    try {
+      await this.attempt.report(end);
+      return end;
+    } catch (error) {
+      if (!isRefusedContent(error)) throw error;
+      const failure = this.failure(error, true);
+      await this.attempt.report(failure);
+      return failure;
+    }
   }
 
   private async handle(): Promise<AttemptEnd> {
@@ -160,7 +171,7 @@ export class Turn {
         noteReturn(context);
       }
     };
-    this.handling = withTraceparent(this.claimed.trace, () => withRun(context, call));
+    this.handling = attempt.spans.begin(() => withRun(context, call));
     const closing = await driver.closed;
     attempt.unread.reportAll(
       closing ? closing.as !== 'suspension' && closing.as !== 'handover' : driver.reason === 'stopped',
@@ -191,6 +202,7 @@ export class Turn {
 
   private failure(error: unknown, isRefused: boolean): AttemptEnd {
     this.report(`attempt ${this.claimed.run.attempts} failed`, error);
+    this.attempt.spans.fail(error);
     return this.attempt.failure(error, isRefused);
   }
 

@@ -37,6 +37,7 @@ from .journal import Journal
 from .output.output import Output
 from .parts import Parts
 from .scopes import Scope
+from .spans import Spans
 from .stay import Stay
 from .unread_errors import UnreadErrors, is_interruption
 
@@ -81,6 +82,7 @@ class Attempt:
         self.reports = Reports(outbox, claimed, self.driver.interrupt)
         self.output = Output(self.reports)
         self.journal = Journal(claimed, self.reports, overtaken.reach, lambda: worker.slots.acquit(self.driver))
+        self.spans = Spans(claimed, self.journal, self.lock)
         self.parts = Parts(
             claimed,
             self.driver,
@@ -88,6 +90,7 @@ class Attempt:
             self.journal,
             self.output,
             self.reports,
+            self.spans,
             self.warn,
             report,
             self.lock,
@@ -279,6 +282,7 @@ class Attempt:
         return end_after(error, Obstacle("unstorable") if is_refused else obstacle, hint)
 
     async def report(self, end: Mapping[str, Any]) -> None:
+        self.spans.leave_waits(end["type"] in ("done", "fail") or self.driver.reason == "stopped")
         # Without its notes, the next attempt or a successor could take another path.
         with self.lock:
             saving = [] if end["type"] == "done" else self.journal.save()
@@ -310,6 +314,7 @@ class Attempt:
             case TakeNote():
                 self.journal.add_note(action.note)
                 if action.note["type"] == "revoke":
+                    self.spans.revoke(action.note["call"])
                     self.waits.revoked.add(action.note["call"].partition("\n")[0])
             case Keep():
                 self.effects.keep_error(action.id, action.is_tentative)

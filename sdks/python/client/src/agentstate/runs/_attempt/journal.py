@@ -135,7 +135,7 @@ class Journal:
         else:
             self._unsaved_errors.pop(place, None)
 
-    def set_record(self, name: str, call: Literal["tries", "causes"], record: Mapping[str, Any]) -> None:
+    def set_record(self, name: str, call: Literal["tries", "causes", "spans"], record: Mapping[str, Any]) -> None:
         """Replaces a record of the worker. It has the form of an error without a value, which older workers ignore."""
         self._unsaved_errors[place_of("error", name, call)] = {"name": name, "call": call, "replay": {call: record}}
 

@@ -13,6 +13,7 @@ from .callers import Callers
 from .driver import Driver
 from .journal import Journal
 from .output.output import Output
+from .spans import Spans
 
 
 @dataclass
@@ -23,6 +24,7 @@ class Parts:
     journal: Journal
     output: Output
     reports: Reports
+    spans: Spans
     warn: Callable[[str], None]
     report: Callable[[str, BaseException], None]
     """Passes an error to ``on_error``, or logs it with the problem. The caller doesn't hold the lock."""

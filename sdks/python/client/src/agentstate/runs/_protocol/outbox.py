@@ -18,6 +18,7 @@ from .._jobs import Flag, Job, Timers
 from .gate import Gate
 from .clock import RunClock
 from .routes import ClaimedRun, Routes
+from .try_log import TryLog
 
 # The longest time that output waits for other output, if no handler waits for it.
 _LINGER_SECONDS = 0.045
@@ -30,6 +31,7 @@ _REQUESTS_IN_FLIGHT = 4
 # Above this size of a run's unsent output, ``emit`` waits even with ``wait=False``.
 _BUFFER_BYTES = 1_048_576
 _MAX_BACKOFF_STEPS = 4
+_CUT_OFF = "the attempt has ended before this function"
 
 Field = Literal["events", "results", "starts", "progress", "stay", "take", "end"]
 
@@ -76,6 +78,7 @@ class Reports:
         self.refusals: list[Exception] = []
         self.clock = RunClock()
         self.clock.follow(claimed.fields.get("test_clock_ms"))
+        self.tries = TryLog(outbox.lock, bool(claimed.fields.get("timeline")))
         self.is_urgent = False
         self.is_held_back = False
         """The last accepted report has left the run idle, because its namespace has reached ``max_running``."""
@@ -131,6 +134,7 @@ class Reports:
         self._add(Item("progress", b"true", needs_output=False), True)
 
     def end(self, end: Mapping[str, Any]) -> Item:
+        self.tries.end_all(None if end["type"] == "wait" else _CUT_OFF)
         return self._add(Item("end", json_of(end), needs_output=end["type"] in ("done", "wait")), True)
 
     async def stored(self, is_async: bool, *items: Item) -> None:
@@ -176,6 +180,9 @@ class Reports:
         """Returns the next report; ``None`` if its first item needs more room."""
         waiting, sent = self._waiting, self._sent
         fields: dict[Field, list[bytes]] = {}
+        tries = self.tries.take()
+        # The tries of a request's first report need no room, so they never split it.
+        room -= len(tries) if must_fit else 0
         while waiting and not (sent and self.suspects) and (waiting[0].size <= room or not (sent or must_fit)):
             sent.append(item := waiting.popleft())
             fields.setdefault(item.field, []).append(item.json)
@@ -191,7 +198,7 @@ class Reports:
         for field, items in fields.items():
             form = b',"%b":%b' if field in ("progress", "stay", "take", "end") else b',"%b":[%b]'
             report += form % (field.encode(), b",".join(items))
-        return report + b"}"
+        return report + tries + b"}"
 
     @property
     def sent_bytes(self) -> int:
@@ -200,6 +207,7 @@ class Reports:
     def accepted(self, response: Mapping[str, Any]) -> None:
         self.is_held_back = response.get("held_back", False)
         self._seq += 1
+        self.tries.accepted()
         for item in self._returned():
             if item.field == "take":
                 item.messages = response.get("messages", ())
@@ -216,7 +224,7 @@ class Reports:
             items += self._waiting
             self._waiting.clear()
             self._reject(items, error)
-        elif len(items) == 1 and is_certain:
+        elif len(items) == 1 and is_certain and not self.tries.withhold():
             self._reject(items, error)
         else:
             self._waiting.extendleft(reversed(items))

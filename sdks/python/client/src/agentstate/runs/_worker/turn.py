@@ -12,7 +12,6 @@ from functools import partial
 from typing import Any
 
 from ..._concurrency.runtimes import result_of
-from ..._trace import continue_trace
 from ...errors import ApiError, ConfigurationError
 from ...options import ServeOptions
 from .._attempt.attempt import LOG, Attempt, WorkerParts
@@ -79,6 +78,7 @@ class Turn:
         attempt = self.attempt
         driver = self.driver
         end: Mapping[str, Any] = {"type": "decline"}
+        outcome = "lost"
         try:
             if not driver.is_closed and await self._has_slot.wait(self._is_async, _SLOT_WAIT_SECONDS):
                 await attempt.load()
@@ -90,23 +90,31 @@ class Turn:
             if end["type"] in ("done", "fail"):
                 # Before the report, because a write can be refused before the response to that report arrives.
                 FINISHED.add(self._lease)
-            try:
-                await attempt.report(end)
-            except ApiError as error:
-                if not is_refused_content(error):
-                    raise
-                await attempt.report(self._failure(error))
+            outcome = (await self._report_end(end))["type"]
         except Exception as error:
             FINISHED.discard(self._lease)
             # A run that was terminated or has timed out has already ended.
             if driver.reason != "stopped":
                 self._report("this worker could not continue it", error)
         finally:
+            attempt.spans.end("stopped" if driver.reason == "stopped" else outcome)
             await self._leave(_INTERRUPTIONS.get(end["type"], "ended"))
+
+    async def _report_end(self, end: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Returns the end that the server has accepted."""
+        try:
+            await self.attempt.report(end)
+        except ApiError as error:
+            if not is_refused_content(error):
+                raise
+            end = self._failure(error)
+            await self.attempt.report(end)
+        return end
 
     async def _handle(self) -> Mapping[str, Any]:
         """Runs the handler, and returns the end of the attempt."""
         driver = self.driver
+        self.attempt.spans.begin()
         with self.attempt.lock:
             self._job = Job(self._is_async, self._call())
         try:
@@ -137,7 +145,7 @@ class Turn:
         WAIT_LISTENERS.set(attempt.waits.listeners)
         self.driver.main_thread = threading.get_ident()
         try:
-            continue_trace(attempt.claimed.fields["trace"])
+            attempt.spans.enter()
             self.driver.raise_if_interrupted()
             with in_progress(context):
                 output = self._handler(context)
@@ -205,6 +213,7 @@ class Turn:
 
     def _failure(self, error: BaseException) -> Mapping[str, Any]:
         self._report(f"attempt {self.attempt.claimed.run.attempts} failed", error)
+        self.attempt.spans.fail(error)
         return self.attempt.failure(error)
 
     def _report(self, problem: str, error: BaseException) -> None:

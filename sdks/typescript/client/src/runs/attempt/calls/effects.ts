@@ -6,6 +6,7 @@ import type { OnceOptions, StepRetry } from '../../context.js';
 import type { OvertakenResults } from '../../fallbacks/overtaken-results.js';
 import type { ReplayHints, StoredResult } from '../../protocol/routes.js';
 import { checkedName, digestOf } from '../../run.js';
+import { summaryOf } from '../../stored-errors.js';
 import { placeOf } from '../journal.js';
 import { rangesOf } from '../output/output.js';
 import type { AttemptParts } from '../parts.js';
@@ -232,7 +233,7 @@ export class Effects {
   }
 
   private async outcomeOf(call: OnceCall, key: string, effect: Effect, { backoff }: Tries): Promise<Outcome> {
-    const { claimed, driver, journal } = this.parts;
+    const { claimed, driver, journal, reports, spans } = this.parts;
     const { id, name, work, repeat = true } = call;
     const inEffect = <Result>(inner: () => Result | Promise<Result>): Promise<Result> =>
       driver.scopes.within({ id, effect }, inner);
@@ -252,8 +253,16 @@ export class Effects {
     try {
       driver.throwIfInterrupted();
       if (driver.isClosed) await driver.untilInterrupted();
-      return { value: (await inEffect(() => work(key))) ?? null };
     } catch (error) {
+      return { error };
+    }
+    const begun = reports.tries.begin(name);
+    try {
+      const value = await spans.effect(name, () => inEffect(() => work(key)));
+      reports.tries.end(begun);
+      return { value: value ?? null };
+    } catch (error) {
+      reports.tries.end(begun, summaryOf(error));
       return { error };
     }
   }

@@ -46,6 +46,8 @@ export class Waits {
   /** The ranks of the outcomes, and the highest one of the earlier attempts. */
   private readonly orders = new Map<string, number>();
   private lastStoredOrder = 0;
+  /** The places of the failed children and the timed-out questions. */
+  private readonly failed = new Set<string>();
   private sleepRounds: SleepRounds | undefined;
 
   constructor(
@@ -199,11 +201,12 @@ export class Waits {
   private addOutcome(place: string, order: number, isError: boolean): void {
     if (this.orders.has(place)) return;
     this.orders.set(place, order);
+    if (isError) this.failed.add(place);
     this.parts.driver.send({ type: 'outcome', place, order, error: isError ? 'final' : undefined });
   }
 
   private async waitFor(id: number, wait: Wait): Promise<void> {
-    const { driver, journal, output } = this.parts;
+    const { driver, journal, output, spans } = this.parts;
     const { kind, callName: name, suspends } = wait;
     const { lane, rule, task } = driver.position;
     const place = placeOf(kind, wait.name);
@@ -214,6 +217,7 @@ export class Waits {
     this.reached.add(place);
     journal.reach(place, driver.scopes.effects);
     output.reach(place);
+    spans.reachWait(place, wait.start?.type === 'receive' ? 'receive' : kind, name);
 
     const start = async (): Promise<void> => {
       try {
@@ -228,8 +232,12 @@ export class Waits {
       const isNew = kind === 'child' && this.earlier.isNew(place);
       const event = { id, kind, name, place, errorPlace, lane, rule, task, suspends, isNew };
       const outcome = await driver.call(event, start);
+      spans.endWait(place, outcome === errorPlace || this.failed.has(place) ? 'failed' : 'done');
       if (outcome === errorPlace) throw refusal;
       if ((this.orders.get(place) ?? 0) >= this.lastStoredOrder) output.passLastWait(place);
+    } catch (error) {
+      if (!driver.isClosed) spans.cancelWait(place);
+      throw error;
     } finally {
       isOver = true;
       this.open.delete(id);
@@ -237,9 +245,10 @@ export class Waits {
   }
 
   private async start(id: number, wait: Wait): Promise<void> {
-    const { journal, output, reports } = this.parts;
+    const { journal, output, reports, spans } = this.parts;
     const place = placeOf(wait.kind, wait.name);
     this.open.set(id, wait);
+    spans.startWait(place);
     if (wait.start ? this.started.has(place) : this.questions.isAnnounced(wait.name)) return;
     output.restart();
     output.stopHolding();

@@ -20,7 +20,7 @@ from ..._jobs import Flag, start_task
 from ..._protocol.outbox import Item
 from ..._replay.messages import CallEvent, ErrorState, Finish, Outcome, Repeat, Skip
 from ..._run import RunTask, digest_of
-from ..._stored_errors import causes_of, stored_error
+from ..._stored_errors import causes_of, stored_error, summary_of
 from ..driver import Pending
 from ..journal import Result, hints_of, place_of
 from ..parts import Parts
@@ -344,9 +344,24 @@ class Effects:
             parts.driver.raise_if_interrupted()
             if parts.driver.is_closed:
                 return None, RunInterrupted()
-            return await step.call(is_async, call.key, parts.loop), None
+            return await self._call_function(is_async, call), None
         except BaseException as error:
             return None, error
+
+    async def _call_function(self, is_async: bool, call: _Call) -> Any:
+        parts = self._parts
+        step = call.step
+        if step.is_replayed or step.is_cancelled:
+            return await step.call(is_async, call.key, parts.loop)
+        begun = parts.reports.tries.begin(step.name)
+        try:
+            with parts.spans.effect(step.name):
+                value = await step.call(is_async, call.key, parts.loop)
+        except BaseException as error:
+            parts.reports.tries.end(begun, summary_of(error))
+            raise
+        parts.reports.tries.end(begun)
+        return value
 
     def _retries(self, call: _Call, tries: Tries, error: BaseException) -> bool:
         """Returns whether the function is called again."""

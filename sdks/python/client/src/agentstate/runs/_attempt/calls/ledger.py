@@ -57,4 +57,4 @@ def in_ledger(effect: Step, ledger: StepLedger) -> Step:
             raise OnceInterruptedError(effect.name, key)
         return with_bytes(outcome["value"], outcome["bytes"])
 
-    return replace(scoped, function=earlier_outcome, repeat=True, thread=False)
+    return replace(scoped, function=earlier_outcome, repeat=True, thread=False, is_replayed=True)

@@ -30,9 +30,11 @@ class Step:
     """Replaces the idempotency key that follows from the run and the name."""
     record: Callable[[bool, Mapping[str, Any]], Awaitable[None]] | None = None
     """Takes ``is_async``, and stores the mark or the result in a ledger."""
+    is_replayed: bool = False
+    """The function only returns the outcome that a ledger has stored."""
     may_have_wrong_thread: bool = False
     """The function has raised an error that the default choice of its thread may have caused."""
-    _is_cancelled: bool = False
+    is_cancelled: bool = False
     _task: asyncio.Task[Any] | None = None
     """Set while the function is a coroutine."""
 
@@ -47,7 +49,7 @@ class Step:
 
     async def call(self, is_async: bool, key: str, loop: asyncio.AbstractEventLoop | None) -> Any:
         """``loop`` is that of the worker. It runs the coroutines of callers in threads."""
-        if self._is_cancelled:
+        if self.is_cancelled:
             raise asyncio.CancelledError
         if loop and not is_async and self.thread is False:
             return asyncio.run_coroutine_threadsafe(self.call(True, key, loop), loop).result()
@@ -64,14 +66,14 @@ class Step:
 
     def cancel(self) -> None:
         """Cancels a coroutine once. A thread runs on, and its result is stored."""
-        if (task := self._task) and not self._is_cancelled and not task.get_loop().is_closed():
+        if (task := self._task) and not self.is_cancelled and not task.get_loop().is_closed():
             task.get_loop().call_soon_threadsafe(lambda: self._task and task.cancel())
-        self._is_cancelled = True
+        self.is_cancelled = True
 
     async def _cancellable(self, value: Awaitable[Any]) -> Any:
         self._task = asyncio.current_task()
-        if self._task and self._is_cancelled:
-            self._is_cancelled = False
+        if self._task and self.is_cancelled:
+            self.is_cancelled = False
             self.cancel()
         try:
             return await value

@@ -85,6 +85,8 @@ class Waits:
         """The places of the sleeps and children that the server has started."""
         self._orders: dict[str, int] = {}
         self._last_stored_order = 0
+        self._failed: set[str] = set()
+        """The places of the failed children and the timed-out questions."""
 
     @cached_property
     def rounds(self) -> SleepRounds:
@@ -165,6 +167,7 @@ class Waits:
         if not (wait := self._undelivered.get(id)):
             return
         self._open[id] = wait
+        parts.spans.start_wait(wait.place)
         is_known = wait.place in self._started if wait.start else wait.name in self.questions.announced
         if is_known:
             return parts.driver.send(Finish(id))
@@ -191,6 +194,8 @@ class Waits:
         """A call has got its outcome."""
         self._open.pop(id, None)
         wait = self._undelivered.pop(id, None)
+        if wait:
+            self._parts.spans.end_wait(wait.place, "failed" if wait.refusal or wait.place in self._failed else "done")
         if wait and self._orders.get(wait.place, -1) >= self._last_stored_order:
             self._parts.output.pass_last_wait()
         if wait and not wait.refusal:
@@ -201,6 +206,8 @@ class Waits:
     def close(self, id: int) -> None:
         """The last call of a wait was cancelled. A child runs on, and a question closes with the next report."""
         wait = self._undelivered.get(id)
+        if wait:
+            self._parts.spans.cancel_wait(wait.place)
         if wait and self._close_place(wait.place) and wait.kind == "sleep" and self._parts.claimed.may_stay:
             self._started.discard(wait.place)
             with suppress(Exception):
@@ -250,6 +257,8 @@ class Waits:
 
     def _add_outcome(self, place: str, order: int, is_error: bool) -> None:
         self._orders[place] = order
+        if is_error:
+            self._failed.add(place)
         self._parts.driver.send(Outcome(place, order, "final" if is_error else None))
 
     async def _wait_for(self, is_async: bool, waits_of: Callable[[str], list[_Wait]]) -> list[_Wait]:
@@ -274,6 +283,8 @@ class Waits:
             except BaseException:
                 driver.cancel(calls)
                 raise
+            finally:
+                parts.spans.emit_waits()
         return waits
 
     def _open_calls(self, is_async: bool, task: RunTask | None, waits: Sequence[_Wait]) -> list[Pending]:
@@ -293,6 +304,7 @@ class Waits:
             self._reached.add(wait.place)
             parts.journal.reach(wait.place, parts.driver.scopes.effects)
             parts.output.reach(wait.place)
+            parts.spans.reach_wait(wait.place, wait.start["type"] if wait.start else wait.kind, wait.call_name)
         for listener in self.listeners.copy():
             listener()
         if parts.claimed.may_stay:
