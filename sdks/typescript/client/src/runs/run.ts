@@ -34,7 +34,7 @@ export interface RunWait {
 export interface RunTimelineItem {
   /** Each try of a function of `once` is an `effect`. `backoff` is the delay after a failure. */
   readonly type: 'queue' | 'attempt' | 'effect' | 'question' | 'sleep' | 'child' | 'receive' | 'backoff';
-  /** The name of the effect or the wait. */
+  /** The name of an effect or a wait, the number of an attempt, or the agent of a queue. */
   readonly name: string | null;
   /** The time at which it began, RFC 3339. */
   readonly start: string;
@@ -42,8 +42,16 @@ export interface RunTimelineItem {
   readonly end: string | null;
   /** A short text of its error; otherwise `null`. */
   readonly error: string | null;
-  /** Of a `queue`: the reason for which the run has waited. */
-  readonly reason?: string;
+  /** Of a `queue`: the reason for which the run has waited; `null` if the item is coarse. */
+  readonly reason?: 'no_worker' | 'thread_busy' | 'limit' | 'delay' | null;
+  /** Of a `child`: the id of its run. */
+  readonly run?: string;
+  /** Of a `receive`: the ids of the messages that it has taken. */
+  readonly messages?: readonly string[];
+  /** Set if the item stands for a period without a record. */
+  readonly coarse?: true;
+  /** Set if items before this one were left out, because of the size limit. */
+  readonly followsGap?: true;
 }
 
 /** A message that `receive` has taken. */

@@ -203,7 +203,7 @@ export class Runs<Input = unknown, Output = unknown> {
 
   /** Returns the periods of a run in the order of their starts: its time in the queue, and its attempts, effects and waits. */
   async timeline(id: string): Promise<RunTimelineItem[]> {
-    return [...(await this.single.timeline(id))];
+    return this.single.timeline(id);
   }
 
   /** Returns the matching runs in the order of sending. With a pattern, `thread`, `parent`, `takenBy`, `taken` and `trigger` are refused. */

@@ -76,7 +76,8 @@ export function causesOf(error: unknown): readonly unknown[] {
   return [...found];
 }
 
-export const classNameOf = (error: unknown): string => (Object(error) as { readonly constructor?: { readonly name?: string } }).constructor?.name || 'Error';
+export const classNameOf = (error: unknown): string =>
+  (error as { readonly constructor?: { readonly name?: string } } | undefined)?.constructor?.name || 'Error';
 
 /** Returns the class of an error, and the beginning of its message. */
 export function summaryOf(error: unknown): string {

@@ -62,7 +62,7 @@ class RunTimelineItem(WireModel):
     Each try of a function of ``once`` is an ``effect``. ``backoff`` is the delay after a failure.
     """
     name: str | None = None
-    """The name of the effect or the wait."""
+    """The name of an effect or a wait, the number of an attempt, or the agent of a queue."""
     start: str
     """The time at which it began."""
     end: str | None = None
@@ -70,7 +70,15 @@ class RunTimelineItem(WireModel):
     error: str | None = None
     """A short text of its error."""
     reason: str | None = None
-    """Of a ``queue``: the reason for which the run has waited."""
+    """Of a ``queue`` that is not coarse: ``no_worker``, ``thread_busy``, ``limit`` or ``delay``."""
+    run: str | None = None
+    """Of a ``child``: the id of its run."""
+    messages: list[str] = []
+    """Of a ``receive``: the ids of the messages that it has taken."""
+    coarse: bool = False
+    """Whether the item stands for a period without a record."""
+    follows_gap: bool = False
+    """Whether items before this one were left out, because of the size limit."""
 
 
 class RunMessage(WireModel):

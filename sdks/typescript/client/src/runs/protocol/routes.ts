@@ -46,6 +46,8 @@ export interface RunJson extends Omit<
   readonly updated_at: string;
 }
 
+type TimelineItemJson = Omit<RunTimelineItem, 'followsGap'> & { readonly follows_gap?: true };
+
 /** A run that was sent, and whose current state has not been read. */
 export type PendingRun = Pick<RunJson, 'id' | 'agent'> & { readonly status: 'queued' };
 
@@ -372,8 +374,9 @@ export class RunRoutes {
     return pageOf(await this.request('GET', `?${new URLSearchParams(search).toString()}`));
   }
 
-  async timeline(id: string): Promise<readonly RunTimelineItem[]> {
-    return pageOf<RunTimelineItem>(await this.request('GET', `${pathOf(id)}/timeline`)).items;
+  async timeline(id: string): Promise<RunTimelineItem[]> {
+    const { items } = pageOf<TimelineItemJson>(await this.request('GET', `${pathOf(id)}/timeline`));
+    return items.map(({ follows_gap: followsGap, ...item }) => (followsGap ? { followsGap, ...item } : item));
   }
 
   answer(id: string, question: string, value: unknown): Promise<RunJson> {

@@ -12,11 +12,8 @@ interface FinishedTry extends Try {
   readonly error: string | undefined;
 }
 
-/** The limits of one report. With three bytes for each character, they fit into the rest of the server's allowance. */
-const REPORT_TRIES = 256;
+/** With three bytes for each character, the tries of a report fit into the rest of the server's allowance. */
 const REPORT_CHARACTERS = 16_384;
-/** A timeline has no room for more. */
-const UNSENT_TRIES = 1_024;
 
 export class TryLog {
   private readonly running = new Set<Try>();
@@ -36,7 +33,7 @@ export class TryLog {
   }
 
   end(begun: Try, error?: string): void {
-    if (this.running.delete(begun) && this.finished.length < UNSENT_TRIES)
+    if (this.running.delete(begun))
       this.finished.push({ name: begun.name, startMs: begun.startMs, endMs: performance.now(), error });
   }
 
@@ -55,10 +52,11 @@ export class TryLog {
       const ms = Math.round(endMs - startMs);
       const json = wellFormedJson({ name, ms, ago_ms: Math.round(nowMs - endMs), error });
       characters += json.length;
-      if (tries.length === REPORT_TRIES || characters > REPORT_CHARACTERS) break;
+      if (characters > REPORT_CHARACTERS) break;
       tries.push(json);
     }
-    this.taken = tries.length;
+    // The server lists a result without a try, so a try in a later report would appear twice.
+    this.taken = this.finished.length;
     return tries.length === 0 ? '' : `"tries":[${tries.join(',')}]`;
   }
 

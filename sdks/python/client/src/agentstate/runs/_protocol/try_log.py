@@ -8,11 +8,8 @@ from dataclasses import dataclass
 
 from ..._calls import json_of
 
-# The limits of one report. They fit into the rest of the server's allowance.
-_REPORT_TRIES = 256
-_REPORT_BYTES = 16_384
-# A timeline has no room for more.
-_UNSENT_TRIES = 1_024
+# The tries of a report fit into the rest of the server's allowance.
+_REPORT_BYTES = 49_152
 
 
 @dataclass(eq=False, slots=True)
@@ -48,11 +45,11 @@ class TryLog:
     def end(self, begun: Try, error: str | None = None) -> None:
         ended = time.monotonic()
         with self._lock:
-            if begun in self._running and len(self._finished) < _UNSENT_TRIES:
+            if begun in self._running:
                 begun.ended = ended
                 begun.error = error
+                self._running.remove(begun)
                 self._finished.append(begun)
-            self._running.discard(begun)
 
     def end_all(self, error: str | None) -> None:
         """No report follows the end of an attempt, so its running functions end with it."""
@@ -66,14 +63,15 @@ class TryLog:
         now = time.monotonic()
         tries: list[bytes] = []
         size = 0
-        for one in self._finished[:_REPORT_TRIES]:
+        for one in self._finished:
             fields = {"name": one.name, "ms": _ms(one.ended - one.started), "ago_ms": _ms(now - one.ended)}
             json = json_of(fields if one.error is None else {**fields, "error": one.error})
             size += len(json)
             if size > _REPORT_BYTES:
                 break
             tries.append(json)
-        self._taken = len(tries)
+        # The server lists a result without a try, so a try in a later report would appear twice.
+        self._taken = len(self._finished)
         return b',"tries":[%b]' % b",".join(tries) if tries else b""
 
     def accepted(self) -> None:
