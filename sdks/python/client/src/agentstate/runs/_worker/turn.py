@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any
 
 from ..._concurrency.runtimes import result_of
-from ...errors import ApiError, ConfigurationError
+from ...errors import ApiError, ConfigurationError, RetryLater
 from ...options import ServeOptions
 from .._attempt.attempt import LOG, Attempt, WorkerParts
 from .._attempt.driver import Reason
@@ -22,6 +22,7 @@ from .._jobs import Flag, Job
 from .._protocol.outbox import is_refused_content
 from .._protocol.routes import ClaimedRun
 from .._replay.messages import Leave
+from .._stored_errors import summary_of
 from .._tenancy import FINISHED, in_progress
 from ..context import CURRENT, AsyncRunContext, RunContext
 
@@ -220,5 +221,9 @@ class Turn:
         run = self.attempt.claimed.run
         if on_error := self._options.get("on_error"):
             on_error(error, run.id)
+        elif isinstance(error, RetryLater):
+            # The handler has requested this, so a traceback would suggest a bug.
+            cause = "" if error.__cause__ is None else f" ({summary_of(error.__cause__)})"
+            LOG.warning("run %r in %r: %s: %s%s", run.id, run.namespace, problem, error, cause)
         else:
             LOG.warning("run %r in %r: %s", run.id, run.namespace, problem, exc_info=error)
