@@ -19,7 +19,11 @@ interface Served {
 }
 
 /** `change` rewrites the bodies of requests and responses, as another version of the server would need or send them. */
-async function served(handler: RunHandler, options: ServeOptions = {}, change = (body: string) => body): Promise<Served> {
+async function served(
+  handler: RunHandler,
+  options: ServeOptions = {},
+  change = (body: string) => body,
+): Promise<Served> {
   const reports: string[] = [];
   const client = new Client(url, {
     token: null,

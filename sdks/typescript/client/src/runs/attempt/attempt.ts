@@ -126,7 +126,15 @@ export class Attempt {
     );
     this.driver = driver;
     this.spans = new Spans(claimed, journal);
-    this.parts = { claimed, driver, journal, output: new Output(reports), reports, spans: this.spans, ...log };
+    this.parts = {
+      claimed,
+      driver,
+      journal,
+      output: new Output(reports),
+      reports,
+      spans: this.spans,
+      ...log,
+    };
     this.unread = new UnreadErrors(this.parts);
     this.earlier = new EarlierSteps(this.parts, worker.version);
     this.effects = new Effects(this.parts, {

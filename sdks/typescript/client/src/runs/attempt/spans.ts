@@ -57,11 +57,15 @@ export class Spans {
       'agentstate.attempt': run.attempts,
     };
     return withTraceparent(trace, () =>
-      tracer.startActiveSpan(run.agent === null ? 'attempt' : `attempt ${run.agent}`, { attributes }, (span) => {
-        this.attempt = span;
-        if (span.isRecording()) this.tracer = tracer;
-        return handle();
-      }),
+      tracer.startActiveSpan(
+        run.agent === null ? 'attempt' : `attempt ${run.agent}`,
+        { attributes },
+        (span) => {
+          this.attempt = span;
+          if (span.isRecording()) this.tracer = tracer;
+          return handle();
+        },
+      ),
     );
   }
 
@@ -137,7 +141,8 @@ export class Spans {
     if (!this.tracer || !wait) return;
     const attributes = { [OUTCOME]: outcome, ...this.attributesOf(wait.name) };
     const span = this.tracer.startSpan(`${wait.type} ${wait.name}`, { attributes, startTime }, wait.parent);
-    if (outcome === 'failed') span.setStatus({ code: ERROR, message: `the ${wait.type} has failed or timed out` });
+    if (outcome === 'failed')
+      span.setStatus({ code: ERROR, message: `the ${wait.type} has failed or timed out` });
     span.end(endMs);
   }
 
