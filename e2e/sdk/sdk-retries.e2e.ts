@@ -53,7 +53,9 @@ async function retried(
     const failed = await finish(await runs.send('t', null));
     expect(failed.status).toBe('failed');
     isDown = false;
-    return finish(await runs.retry(failed.id));
+    const next = await runs.retry(failed.id);
+    expect([failed.firstId, next.firstId]).toEqual([failed.id, failed.id]);
+    return finish(next);
   });
   const events: RunEvent[] = [];
   for await (const event of runs.events(successor.id)) events.push(event);

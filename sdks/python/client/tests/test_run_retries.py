@@ -60,6 +60,7 @@ def test_a_successor_continues_the_child_that_has_failed_it(kind, suffix, stay, 
             successor = ended(client, runs.retry(failed.id))
     assert (failed.status, successor.error, successor.output, effects) == ("failed", None, "paid", ["pay"])
     assert (successor.continues, runs.get(failed.id).successor) == (failed.id, successor.id)
+    assert (failed.first_id, successor.first_id) == (failed.id, failed.id)
 
 
 def test_a_slow_read_of_a_pool_brings_no_outcome_of_the_failed_run(url, client, runs, namespace):
@@ -161,3 +162,14 @@ def test_a_stopped_child_keeps_the_result_of_its_running_effect(suffix, url, cli
         ended(client, runs.list(agent="child")[0])
         assert ended(client, runs.retry(failed.id)).status == "done"
     assert len(payments) == 1
+
+
+def test_a_requested_retry_is_logged_without_a_traceback(url, client, runs, namespace, caplog):
+    async def handle(run):
+        if run.attempt == 1:
+            raise agentstate.RetryLater(0) from ConnectionError("429")
+
+    with pool("AsyncClient", url, namespace, {None: handle}):
+        ended(client, runs.send("thread", None))
+    assert "attempt 1 failed: the handler has requested a retry after 0 s (ConnectionError: 429)" in caplog.text
+    assert "Traceback" not in caplog.text

@@ -103,6 +103,9 @@ export class RunView {
   })
   successor!: string | null;
 
+  @ApiProperty({ example: 'message-1', description: 'The first run that this one continues, or its own id' })
+  first_id!: string;
+
   @ApiProperty({ type: String, nullable: true, example: null })
   agent!: string | null;
 
@@ -190,6 +193,7 @@ export function runJson(run: StoredRun, { capability }: Pick<Access, 'capability
     retry_of: run.fields.get('retry_of') ?? 'null',
     continues: JSON.stringify(run.text('continues')),
     successor: JSON.stringify(run.successor ?? null),
+    first_id: JSON.stringify(run.firstId),
     agent: JSON.stringify(run.text('agent')),
     parent: JSON.stringify(run.text('parent')),
     metadata: run.fields.get('metadata') ?? 'null',

@@ -110,6 +110,8 @@ export interface Run<Input = unknown, Output = unknown> {
   readonly continues?: string | null;
   /** The id of the run that continues this failed one; otherwise `null`. */
   readonly successor?: string | null;
+  /** The id of the first run in its chain of retries; otherwise its own. `null` on servers up to version 0.4. */
+  readonly firstId?: string | null;
   /** The topic of a message; otherwise `null`. */
   readonly topic?: string | null;
   /** The id of the run that has taken this message, which is then `done` without an output; otherwise `null`. */

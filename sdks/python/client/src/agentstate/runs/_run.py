@@ -137,6 +137,8 @@ class Run(WireModel):
     """The id of the failed run that this one continues, after ``retry``."""
     successor: str | None = None
     """The id of the run that continues this one, after ``retry``."""
+    first_id: str | None = None
+    """The id of the first run in its chain of retries; otherwise its own. ``None`` on servers up to version 0.4."""
     topic: str | None = None
     """The topic of a message."""
     taken_by: str | None = None

@@ -31,12 +31,13 @@ import { attempts } from '../tenancy.js';
 /** A run as the server sends it. */
 export interface RunJson extends Omit<
   Run,
-  'retryOf' | 'takenBy' | 'trigger' | 'waitsFor' | 'createdAt' | 'updatedAt'
+  'retryOf' | 'firstId' | 'takenBy' | 'trigger' | 'waitsFor' | 'createdAt' | 'updatedAt'
 > {
   readonly waits_for: readonly RunWait[];
   readonly retry_of: string | null;
   /** Absent on servers of 0.4. */
   readonly taken_by?: string | null;
+  readonly first_id?: string;
   readonly trigger?:
     | { readonly id: string; readonly due_at: string; readonly missed: number }
     | { readonly id: string; readonly object_id: string; readonly commit_seq: number }
@@ -300,6 +301,7 @@ export function runOf<Input, Output>(json: RunJson, requested: string): Run<Inpu
   } = json;
   const renamed = {
     retryOf: json.retry_of,
+    firstId: json.first_id ?? null,
     takenBy: json.taken_by ?? null,
     trigger: triggerOf(json),
     waitsFor: json.waits_for,
