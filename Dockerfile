@@ -2,7 +2,7 @@
 #   docker build --target agentstate-server -t agentstate-server .
 # To use another package registry, pass its settings as secrets, which are not stored in a layer:
 #   docker build --secret id=npmrc,src=$HOME/.npmrc --secret id=ca,src=/etc/ssl/certs/ca-certificates.crt …
-ARG NODE_IMAGE=node:22-bookworm-slim
+ARG NODE_IMAGE=node:24-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 WORKDIR /app

@@ -21,7 +21,7 @@ NATS_IMAGE=$(sed -n 's/.*NATS_IMAGE:-\([^}]*\)}.*/\1/p' docker-compose.cluster.y
 SERVER_IMAGE=agentstate-server:test
 CLI_IMAGE=agentstate-cli:test
 IMAGE_BYTES_MAX=350000000
-# Limit for the files added to the base image. The total above leaves room for node:22-bookworm-slim, which has about
+# Limit for the files added to the base image. The total above leaves room for node:24-bookworm-slim, which has about
 # 230 MB; a base image built by this test is smaller.
 ADDED_BYTES_MAX=110000000
 # shellcheck source=deploy/test/engine.sh

@@ -9,8 +9,8 @@ import path from 'node:path';
 const { version } = JSON.parse(readFileSync(path.join(__dirname, '../../package.json'), 'utf8')) as {
   version: string;
 };
-const BASE = { name: 'docker.io/library/node:22', version: `sha256:${'0'.repeat(64)}` };
-const PURLS = ['pkg:deb/debian/libc6@2.36', 'pkg:generic/node@22.0.0', 'pkg:npm/fastify@5.0.0'];
+const BASE = { name: 'docker.io/library/node:24', version: `sha256:${'0'.repeat(64)}` };
+const PURLS = ['pkg:deb/debian/libc6@2.36', 'pkg:generic/node@24.0.0', 'pkg:npm/fastify@5.0.0'];
 
 let cwd: string;
 beforeEach(() => {
