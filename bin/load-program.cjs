@@ -4,15 +4,7 @@ const { subscribe } = require('node:diagnostics_channel');
 const { chmodSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } = require('node:fs');
 const { createRequire, wrap } = require('node:module');
 const path = require('node:path');
-const { setFlagsFromString } = require('node:v8');
 const vm = require('node:vm');
-
-// With V8's defaults (460 and 920), compiling competes with a node's first requests for CPU time. With these limits for
-// inlining, a new cluster on two cores completes about 45% more puts in its first six seconds, and as many later (Node 22).
-setFlagsFromString('--max-inlined-bytecode-size=120');
-setFlagsFromString('--max-inlined-bytecode-size-cumulative=200');
-// Node 22 lacks Maglev, V8's middle tier, so the code of a request would stay unoptimized for its first 3,000 calls and more.
-if (process.versions.node.startsWith('22.')) setFlagsFromString('--invocation-count-for-turbofan=400');
 
 const folder = path.join(__dirname, '../dist/program');
 const program = path.join(folder, 'agentstate.js');
