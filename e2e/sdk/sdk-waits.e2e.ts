@@ -1,6 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client, type RunContext, type RunHandler, type Runs } from '../../sdks/typescript/client/src';
+import { SleepEnds } from '../../sdks/typescript/client/src/runs/attempt/calls/sleep-ends';
+import { Waits } from '../../sdks/typescript/client/src/runs/attempt/calls/waits';
 import { Journal } from '../../sdks/typescript/client/src/runs/attempt/journal';
 import { Scratch } from '../../tools/launcher/scratch';
 import { until } from '../../tools/launcher/until';
@@ -256,4 +258,38 @@ it('does not wait for the rounds of a sleep that a worker of 0.3 has passed', as
   const isAsleep = async () => (await runs.get(id)).waitsFor[0]?.name === 'poll (round 2)';
   await whileServing(runs, handler, { suspendAfterSeconds: 0 }, () => until('the next round', isAsleep));
   expect(hasPassed).toBe(true);
+});
+
+describe('the end of a sleep', () => {
+  afterEach(() => jest.restoreAllMocks());
+
+  it('makes the run running before its outcome arrives, and the handler continues only afterwards', async () => {
+    const receive = Reflect.get(Waits.prototype, 'receive');
+    const withheld: (() => void)[] = [];
+    jest.spyOn(Waits.prototype, 'receive').mockImplementation(function (this: Waits, outcomes) {
+      if (outcomes.results?.length) withheld.push(() => receive.call(this, outcomes));
+      else receive.call(this, outcomes);
+    });
+    let hasContinued = false;
+    const handler: RunHandler = async ({ sleep }) => {
+      await sleep('nap', 0.05);
+      hasContinued = true;
+    };
+    const { id } = await runs.send('thread', null);
+    await whileServing(runs, handler, { suspendAfterSeconds: DAY }, async () => {
+      await until('the outcome', () => withheld.length > 0);
+      await until('the wake', async () => (await runs.get(id)).status === 'running');
+      expect(hasContinued).toBe(false);
+      for (const deliver of withheld) deliver();
+      expect(await runs.wait(id)).toMatchObject({ status: 'done', attempts: 1 });
+    });
+  });
+
+  it('is not estimated from a second start, which keeps the time of the first', () => {
+    const ends = new SleepEnds();
+    ends.add('deadline', performance.now(), DAY);
+    ends.forget('deadline');
+    ends.add('deadline', performance.now(), 1);
+    expect(ends.remainingMs).toBe(Infinity);
+  });
 });

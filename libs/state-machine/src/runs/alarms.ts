@@ -26,6 +26,12 @@ export function ringAlarm(threads: Threads, id: string): void {
   else wake(threads, run);
 }
 
+/** If a sleep of an unfinished run is due, ends its due sleeps and questions. Leaves its other timers to the alarm. */
+export function endDueWaits(threads: Threads, id: string): void {
+  const run = threads.run(id);
+  if (run?.sleeps.some((sleep) => untilMs(sleep) <= threads.commit.tsMs)) wake(threads, run);
+}
+
 function join(threads: Threads, run: StoredRun): void {
   const isFull = threads.queue(run.thread).ids.length >= LIMITS.threadRuns;
   const saved = threads.save(

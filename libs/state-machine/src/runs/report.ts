@@ -14,6 +14,7 @@ import {
   type WaitStart,
 } from '#contracts';
 import { isRepeatedAppend } from '../streams/append-to-stream';
+import { endDueWaits } from './alarms';
 import { endAttempt } from './attempt-ends';
 import { missingRun, refuseTooLarge } from './callers';
 import { startChild } from './children';
@@ -224,6 +225,9 @@ function storeStay(threads: Threads, before: StoredRun, stay: StayReport): void 
   // A run can wait again without a new event.
   if (run.status === 'waiting') commit.wakeReaders(run.events);
   threads.setQueue(run.thread, { waits: false });
+  // A worker wakes its handler at the end of a sleep, whose outcome then needs no commit of its own.
+  const hasWoken = before.isIdle && !stay.isIdle;
+  if (hasWoken && commit.hasErrorRules) endDueWaits(threads, run.id);
 }
 
 /** Returns a run whose claim has not reached its worker. No report counts, so a worker that did get it is fenced. */

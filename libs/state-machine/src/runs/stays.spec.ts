@@ -36,3 +36,18 @@ describe.each([false, true])('with the rules of this release: %s', (hasRules) =>
     expect(claimRuns(group, 'a', 'job')).toHaveLength(Number(hasRules));
   });
 });
+
+it.each([
+  { delayMs: 0, outcomes: 1 },
+  { delayMs: 60_000, outcomes: 0 },
+])('stores $outcomes outcomes with a wake during a sleep of $delayMs ms', ({ delayMs, outcomes }) => {
+  const group = new MeteredGroup();
+  group.succeed({ kind: 'rules', version: Rules.runErrors });
+  const started = startRun(group, 'a', { id: 'job' });
+  const starts = [{ type: 'sleep', name: 'nap', delayMs }] as const;
+  reportRuns(group, [started], { starts, stay: { isIdle: true, questions: [] } });
+  reportRuns(group, [started], { stay: { isIdle: false, questions: [] } });
+  const stored = JSON.stringify(group.objects('a'));
+  expect(stored.split('"kind":"sleep"')).toHaveLength(outcomes + 1);
+  expect(stored).toContain('"status":"running"');
+});

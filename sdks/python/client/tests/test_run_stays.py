@@ -14,9 +14,11 @@ from unittest import mock
 
 import pytest
 from nodes import until
-from serving import finished, serving
+from serving import finished, pool, serving
 
 import agentstate
+from agentstate._concurrency.runtimes import result_of
+from agentstate.runs._attempt.calls.waits import Waits
 from agentstate.runs._attempt.journal import Journal
 from agentstate.runs._worker.turn import Turn
 
@@ -514,3 +516,33 @@ def test_a_timeout_of_a_future_has_the_same_winner_in_a_replay(url):
 
     run, _ = finished(url, lambda run: asyncio.to_thread(steps, run), suspend_after_seconds=0)
     assert (run.status, run.attempts, booked) == ("done", 1, ["train"])
+
+
+@pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
+def test_the_end_of_a_sleep_makes_the_run_running_before_its_outcome_arrives(kind, url):
+    receive, withheld, continued = Waits.receive, [], []
+
+    def withhold(waits, outcomes):
+        if outcomes.results:
+            withheld.append((waits, outcomes))
+        else:
+            receive(waits, outcomes)
+
+    async def handle(run):
+        await result_of(run.sleep("nap", 0.05))
+        continued.append(run.attempt)
+
+    name = uuid.uuid4().hex
+    with (
+        agentstate.Client(url) as client,
+        mock.patch.object(Waits, "receive", withhold),
+        pool(kind, url, name, {None: handle}),
+    ):
+        runs = client.runs(name)
+        id = runs.send("thread", None).id
+        waits, outcomes = until("the outcome", lambda: withheld)[0]
+        until("the wake", lambda: runs.get(id).status == "running")
+        assert continued == []
+        with waits._parts.lock:
+            receive(waits, outcomes)
+        assert (runs.wait(id).status, continued) == ("done", [1])

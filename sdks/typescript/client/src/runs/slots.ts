@@ -84,6 +84,14 @@ export class Slots {
     });
   }
 
+  /** Takes a slot that no other handler or claim waits for. Returns whether there was one. */
+  takeSpare(user: User): boolean {
+    const isWanted = this.requests.size > 0 || this.grantsBeforeClaim !== undefined;
+    if (this.free <= 0 || isWanted || this.isDisplaced(user)) return false;
+    void this.take(user);
+    return true;
+  }
+
   /** Exchanges a slot for room to stay. The handler that has been idle longest is the least likely to lose work. */
   rest(user: User, evict: () => void): void {
     this.release(user);

@@ -79,6 +79,14 @@ class Slots:
         self._requests[user] = on_granted
         self._grant()
 
+    def take_spare(self, user: object) -> bool:
+        """Takes a slot that no other handler or claim waits for. Returns whether there was one."""
+        is_wanted = bool(self._requests) or self._grants_before_claim is not None
+        if self.free <= 0 or is_wanted or self.is_displaced(user):
+            return False
+        self.take(user, lambda: None)
+        return True
+
     def rest(self, user: object, evict: _Callback) -> None:
         """Exchanges a slot for room to stay. The handler that has been idle longest is least likely to lose work."""
         self.release(user)

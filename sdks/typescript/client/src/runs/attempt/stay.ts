@@ -2,6 +2,7 @@
 import { wait } from '../../transport/waiting.js';
 import type { AttemptEnd } from '../protocol/outbox.js';
 import type { AttemptParts } from './parts.js';
+import { MAX_TIMER_MS } from '../run.js';
 import type { Slots } from '../slots.js';
 import type { Waits } from './calls/waits.js';
 
@@ -15,12 +16,18 @@ export class Stay {
   private publishing: Promise<void> | undefined;
   /** The last wait before which the output is marked as valid. */
   private markedPlace: string | undefined;
+  private lastRest: Promise<void> | undefined;
+  private sleepTimer: ReturnType<typeof setTimeout> | undefined;
+  /** The report of {@link wakeEarly}. */
+  private earlyWake: Promise<void> | undefined;
 
   constructor(
     private readonly parts: AttemptParts,
     private readonly waits: Waits,
     private readonly slots: Slots,
-  ) {}
+  ) {
+    void parts.driver.closed.then(() => clearTimeout(this.sleepTimer));
+  }
 
   publish(): Promise<void> {
     return (this.publishing = this.report(false));
@@ -35,9 +42,16 @@ export class Stay {
 
   async rest(): Promise<void> {
     this.isResting = true;
-    await this.report(true);
+    this.earlyWake = undefined;
+    clearTimeout(this.sleepTimer);
+    const report = (this.lastRest = this.report(true));
+    await report;
+    if (!this.isResting) return;
     // The slot is free only now, so that no more runs are `running` than there are slots.
-    if (this.isResting) this.releaseSlot();
+    this.releaseSlot();
+    const { remainingMs } = this.waits.sleepEnds;
+    if (report === this.lastRest && remainingMs <= MAX_TIMER_MS && !this.parts.driver.isClosed)
+      this.sleepTimer = setTimeout(() => this.wakeEarly(), Math.max(0, remainingMs));
   }
 
   /** Delivers no outcome and starts no effect before the server counts the run as running. The replay machine limits the wait. */
@@ -46,11 +60,13 @@ export class Stay {
     // A function, because the compiler assumes that the property doesn't change.
     const isClosed = (): boolean => driver.isClosed;
     this.isResting = false;
+    clearTimeout(this.sleepTimer);
     while (!isClosed()) {
       await this.slots.take(claimed);
       if (this.slots.isDisplaced(claimed)) driver.noteDisplacement();
       if (isClosed()) return;
-      await this.report(false);
+      await (this.earlyWake ?? this.report(false));
+      this.earlyWake = undefined;
       if (!reports.isHeldBack) return driver.send({ type: 'awake' });
       this.releaseSlot();
       await wait(HELD_BACK_DELAY_MS);
@@ -72,6 +88,24 @@ export class Stay {
       children: waits.namesOf('child'),
       ...(eachAnswer && claimed.listener !== undefined && { each_answer: true }),
     };
+  }
+
+  /**
+   * Reports the wake at the end of a sleep, instead of after its outcome. The server then stores both in one commit, or in
+   * two that overlap. The handler still continues only after the outcome.
+   */
+  private wakeEarly(): void {
+    const { claimed, reports } = this.parts;
+    // The handler may close a question before it wakes, and this report would leave that open.
+    if (this.waits.namesOf('question').length > 0 || !this.slots.takeSpare(claimed)) return;
+    const report = (this.earlyWake = this.report(false));
+    const withdraw = (): void => {
+      if (this.earlyWake !== report || !this.isResting) return;
+      this.earlyWake = undefined;
+      this.releaseSlot();
+    };
+    // After a failure, the next report gets the error.
+    report.then(() => reports.isHeldBack && withdraw(), withdraw);
   }
 
   private releaseSlot(): void {

@@ -102,12 +102,12 @@ class Attempt:
         self.inbox = Inbox(self.parts, self.waits)
         self.unawaited: dict[object, str] = {}
         """The calls that have had no effect yet, with their descriptions."""
-        self._stay = Stay(self.parts, self.waits, worker.slots, outbox.timers)
+        self.stay = Stay(self.parts, self.waits, worker.slots, outbox.timers)
         hooks = EffectHooks(
             overtaken=overtaken,
             earlier=self._earlier,
             retry=worker.retry,
-            before_effect=self._stay.publish_questions,
+            before_effect=self.stay.publish_questions,
             sleep=self.waits.sleep,
             on_failure=self.unread.add,
             on_raise=self.unread.watch,
@@ -190,7 +190,7 @@ class Attempt:
 
     async def committed(self, commit: Awaitable[None]) -> None:
         """A branch that waits for a commit keeps its handler from becoming idle."""
-        with nullcontext() if self._stay.is_resting or self.driver.is_ending else self.driver.working(is_commit=True):
+        with nullcontext() if self.stay.is_resting or self.driver.is_ending else self.driver.working(is_commit=True):
             await commit
 
     async def flush(self, is_async: bool) -> None:
@@ -264,7 +264,7 @@ class Attempt:
                         "close such waits with race, and keep slow work within once or hold"
                     )
                 self._warn_of_unreached_effects()
-                return self._stay.suspension(bool(closing.each_answer))
+                return self.stay.suspension(bool(closing.each_answer))
             case "result":
                 return self._done() if self.error is None else self.error
 
@@ -287,7 +287,7 @@ class Attempt:
         with self.lock:
             saving = [] if end["type"] == "done" else self.journal.save()
             if end["type"] == "retry":
-                saving += self._stay.reopen_questions()
+                saving += self.stay.reopen_questions()
         try:
             await self.reports.stored(self.routes.is_async, *saving)
         except ApiError as error:
@@ -324,11 +324,11 @@ class Attempt:
                 self.effects.abort(action.id)
                 self.waits.close(action.id)
             case "publish":
-                self._stay.publish()
+                self.stay.publish()
             case "rest":
-                self._stay.rest()
+                self.stay.rest()
             case "wake":
-                self._stay.wake()
+                self.stay.wake()
 
     def _end_with(self, error: BaseException, is_of_branch: bool) -> End:
         is_allowed = not is_of_branch and (self._earlier.version is None or is_only_timeout(error))

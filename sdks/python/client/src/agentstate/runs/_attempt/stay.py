@@ -28,6 +28,10 @@ class Stay:
         self._waits = waits
         self._slots = slots
         self._next_wake = Alarm(timers, parts.lock, self.wake)
+        self._sleep_end = Alarm(timers, parts.lock, self._wake_early)
+        self._early_wake: list[Item] | None = None
+        """The report of ``_wake_early``."""
+        self._last_rest = object()
         self._last_report: list[Item] = []
         self._marked_place: str | None = None
         """The last wait before which the output is marked as valid."""
@@ -43,14 +47,22 @@ class Stay:
 
     def reopen_questions(self) -> list[Item]:
         """An error cancels parallel tasks. Their questions must accept answers until the next attempt."""
-        return self._add_report() if self._parts.claimed.may_stay and self._waits.reopen_questions() else []
+        has_reopened = self._parts.claimed.may_stay and self._waits.reopen_questions()
+        return self._add_report(self.is_resting) if has_reopened else []
 
     def rest(self) -> None:
         def free_slot() -> None:
-            if self.is_resting:
-                self._free_slot()
+            if not self.is_resting:
+                return
+            self._free_slot()
+            seconds = self._waits.sleep_ends.remaining_seconds
+            if self._last_rest is this_rest and seconds is not None and not self._driver.is_closed:
+                self._sleep_end.set(seconds)
 
+        this_rest = self._last_rest = object()
         self.is_resting = True
+        self._early_wake = None
+        self._sleep_end.clear()
         # The slot is free only after the report, so that no more runs are ``running`` than there are slots.
         self._report(free_slot)
 
@@ -67,9 +79,12 @@ class Stay:
         def on_granted() -> None:
             if self._slots.is_displaced(self._driver):
                 self._driver.note_displacement()
-            self._report(on_stored)
+            sent = self._early_wake
+            self._early_wake = None
+            self._report(on_stored, sent)
 
         self.is_resting = False
+        self._sleep_end.clear()
         if not self._driver.is_closed:
             self._slots.take(self._driver, on_granted)
 
@@ -89,10 +104,45 @@ class Stay:
             **({"each_answer": True} if each_answer and self._parts.claimed.may_stay else {}),
         }
 
+    def close(self) -> None:
+        self._sleep_end.clear()
+
+    def _wake_early(self) -> None:
+        """Reports the wake at the end of a sleep, instead of after its outcome.
+
+        The server then stores both in one commit, or in two that overlap. The handler still continues only after the
+        outcome.
+        """
+
+        def add() -> list[Item]:
+            report.extend(self._add_report(is_idle=False))
+            return report
+
+        def on_stored(error: Exception | None) -> None:
+            # After a failure, the next report gets the error.
+            is_refused = error is not None or self._parts.reports.is_held_back
+            if is_refused and self._early_wake is report and not self._driver.is_closed:
+                self._early_wake = None
+                self._free_slot()
+
+        # The handler may close a question before it wakes, and this report would leave that open.
+        if self._driver.is_closed or self._waits.names_of("question") or not self._slots.take_spare(self._driver):
+            return
+        report: list[Item] = []
+        self._early_wake = report
+        self._parts.reports.store(add, on_stored)
+
     def _free_slot(self) -> None:
         self._slots.rest(self._driver, lambda: self._driver.send(Leave(_EVICTION_DELAY_MS)))
 
-    def _report(self, then: Callable[[], None]) -> None:
+    def _report(self, then: Callable[[], None], sent: list[Item] | None = None) -> None:
+        """With ``sent``, it waits for that report instead of adding one."""
+
+        def add() -> list[Item]:
+            if sent is not None:
+                return sent
+            return self._add_report(self.is_resting) if self._parts.claimed.may_stay else []
+
         def on_stored(error: Exception | None) -> None:
             if error:
                 self._driver.fail(error)
@@ -100,14 +150,14 @@ class Stay:
                 then()
 
         if not self._driver.is_closed:
-            self._parts.reports.store(self._add_report if self._parts.claimed.may_stay else list, on_stored)
+            self._parts.reports.store(add, on_stored)
 
-    def _add_report(self) -> list[Item]:
+    def _add_report(self, is_idle: bool) -> list[Item]:
         output = self._parts.output
         waits = self._waits
-        stay: dict[str, Any] = {"idle": self.is_resting}
+        stay: dict[str, Any] = {"idle": is_idle}
         output.restart()
-        if self.is_resting and waits.last_place != self._marked_place and not output.is_holding:
+        if is_idle and waits.last_place != self._marked_place and not output.is_holding:
             self._marked_place = waits.last_place
             stay |= {"offset": output.log.count, "place": waits.last_place}
         stay["questions"] = waits.questions.announce([*waits.questions.unreached, *waits.names_of("question")])

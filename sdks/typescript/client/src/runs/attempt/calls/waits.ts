@@ -10,6 +10,7 @@ import type { EarlierSteps } from './earlier-steps.js';
 import { Questions } from './questions.js';
 import type { Cause, Outcomes, StoredNote, StoredQuestion } from '../../protocol/routes.js';
 import { checkedDelay, checkedName, checkedSeconds, digestOf, type Run, type RunAnswer } from '../../run.js';
+import { SleepEnds } from './sleep-ends.js';
 import { SleepRounds } from './sleep-rounds.js';
 
 type WaitKind = 'question' | 'sleep' | 'child';
@@ -29,6 +30,7 @@ interface Wait {
 
 export class Waits {
   readonly questions: Questions;
+  readonly sleepEnds = new SleepEnds();
   /** The values of the answers so far. */
   readonly answers: Map<string, unknown>;
   /** The place of the wait that the handler has reached last. */
@@ -177,6 +179,7 @@ export class Waits {
     const wait = this.open.get(id);
     if (wait?.kind !== 'sleep' || claimed.listener === undefined) return;
     this.started.delete(placeOf('sleep', wait.name));
+    this.sleepEnds.forget(placeOf('sleep', wait.name));
     void reports.start({ type: 'close_sleep', name: wait.name });
   }
 
@@ -201,6 +204,7 @@ export class Waits {
   private addOutcome(place: string, order: number, isError: boolean): void {
     if (this.orders.has(place)) return;
     this.orders.set(place, order);
+    this.sleepEnds.forget(place);
     if (isError) this.failed.add(place);
     this.parts.driver.send({ type: 'outcome', place, order, error: isError ? 'final' : undefined });
   }
@@ -255,8 +259,11 @@ export class Waits {
     // Output under way counts as work. After it, a question can open together with the status `waiting`.
     if (!wait.start) return reports.flush();
     if (wait.note) journal.addNote(wait.note);
+    const sentMs = performance.now();
     await Promise.all([journal.save(), reports.start(wait.start)]);
     // A handler that fails after a race opens its closed sleep again in each attempt. That is no progress.
-    if (!journal.results.has(placeOf('error', wait.name, 'closed_sleep'))) journal.noteNews();
+    if (journal.results.has(placeOf('error', wait.name, 'closed_sleep'))) return;
+    journal.noteNews();
+    if (wait.start.type === 'sleep') this.sleepEnds.add(place, sentMs, wait.start.seconds);
   }
 }

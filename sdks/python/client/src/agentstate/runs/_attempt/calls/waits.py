@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -20,6 +21,7 @@ from ..output.output_set import canonical_json
 from ..parts import Parts
 from .earlier_steps import EarlierSteps
 from .questions import Question, Questions
+from .sleep_ends import SleepEnds
 from .sleep_rounds import SleepRounds
 
 
@@ -62,6 +64,7 @@ class Waits:
         """``on_raise`` gets the place and the error of a call, in the context of its caller."""
         run = parts.claimed.run
         self.questions = Questions(parts)
+        self.sleep_ends = SleepEnds()
         self.answers: dict[str, Any] = {answer.id: answer.value for answer in run.answers}
         self.returned = {answer.id: answer for answer in run.answers}
         self.last_place: str | None = None
@@ -171,6 +174,7 @@ class Waits:
         is_known = wait.place in self._started if wait.start else wait.name in self.questions.announced
         if is_known:
             return parts.driver.send(Finish(id))
+        sent_at = time.monotonic()
 
         def add() -> list[Item] | None:
             parts.output.restart()
@@ -186,6 +190,8 @@ class Waits:
             was_closed = place_of("error", wait.name, "closed_sleep") in parts.journal.results
             if wait.start and not error and not was_closed:
                 parts.journal.note_news()
+                if wait.start["type"] == "sleep":
+                    self.sleep_ends.add(wait.place, sent_at, wait.start["seconds"])
             parts.driver.send(Finish(id, Outcome(_refusal_place(id), error="new") if error else None))
 
         parts.reports.store(add, on_stored)
@@ -210,6 +216,7 @@ class Waits:
             self._parts.spans.cancel_wait(wait.place)
         if wait and self._close_place(wait.place) and wait.kind == "sleep" and self._parts.claimed.may_stay:
             self._started.discard(wait.place)
+            self.sleep_ends.forget(wait.place)
             with suppress(Exception):
                 self._parts.reports.start(json_of({"type": "close_sleep", "name": wait.name}))
 
@@ -257,6 +264,7 @@ class Waits:
 
     def _add_outcome(self, place: str, order: int, is_error: bool) -> None:
         self._orders[place] = order
+        self.sleep_ends.forget(place)
         if is_error:
             self._failed.add(place)
         self._parts.driver.send(Outcome(place, order, "final" if is_error else None))
