@@ -1,5 +1,5 @@
-// Runs the program like `require`, but with the code that V8 compiled during an earlier start. See
-// docs/adr/0090-one-file-to-start.md.
+// Runs the program like `require`, but with the code that V8 compiled during an earlier start. That shortens a start
+// by 29%, and by 19% against Node's own compile cache (Node 24). See docs/adr/0090-one-file-to-start.md.
 const { subscribe } = require('node:diagnostics_channel');
 const { chmodSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } = require('node:fs');
 const { createRequire, wrap } = require('node:module');

@@ -86,7 +86,7 @@ export async function run(
  * Runs one garbage collection after the start, in about 30 ms. Loading a program grows V8's young generation to its
  * full size. V8 shrinks it only in an idle period after a full collection, and an idle node never triggers one.
  *
- * Measured resident memory: 160 MiB without this call, 119 to 139 MiB ten idle seconds after it.
+ * On Node 24, an idle node has 133 MiB of resident memory with this call, and 165 MiB without it.
  */
 function dropStartGarbage(): void {
   // `gc` exists only in contexts created while the flag is set.

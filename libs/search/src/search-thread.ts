@@ -83,7 +83,8 @@ export class SearchThread {
 
   private start(): Worker {
     const { folder, memoryBytes } = this.options;
-    // The flag of the main thread would override `resourceLimits`, and cost 96 MiB. V8 reads it once for each thread.
+    // The flag of the main thread would override `resourceLimits`. While indexing 10,000 texts, this thread's heap would
+    // then grow to 102 MiB instead of 61 (Node 24). V8 reads the flag once for each thread.
     setFlagsFromString(`--max-semi-space-size=${SEMI_SPACE_MIB}`);
     const worker = new Worker(createRequire(__filename).resolve('#search-worker'), {
       workerData: { folder, memoryBytes },
