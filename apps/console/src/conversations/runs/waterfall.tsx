@@ -102,7 +102,7 @@ function Waterfall({ ns, run }: Props): ReactNode {
         )}
         <span className="total">Total {exactDuration(span.endMs - span.startMs)}</span>
       </div>
-      <ol aria-label={`Timeline of run ${id}`}>
+      <ol aria-label={`Timeline of run ${id}`} tabIndex={0}>
         {items.slice(0, rows).map((item, index) => (
           <Fragment key={index}>
             {item.follows_gap && (
@@ -127,7 +127,7 @@ function Row({ ns, item, span }: { ns: string; item: Item; span: Span }): ReactN
   const lengthMs = (end === null ? span.endMs : Date.parse(end)) - startMs;
   const share = (ms: number): string => `${(100 * ms) / Math.max(1, span.endMs - span.startMs)}%`;
   const subject = type === 'queue' ? reason && REASONS[reason] : name;
-  const hasDetails = error !== null || run !== undefined || messages.length > 0 || coarse;
+  const hasRemarks = error !== null || run !== undefined || messages.length > 0 || coarse;
   return (
     <li data-type={type} data-failed={error !== null} data-open={end === null}>
       <span className="label clip" title={subject ?? undefined}>
@@ -140,8 +140,8 @@ function Row({ ns, item, span }: { ns: string; item: Item; span: Span }): ReactN
         {exactDuration(lengthMs)}
         {end === null && ' so far'}
       </span>
-      {hasDetails && (
-        <span className="details row wrap">
+      {hasRemarks && (
+        <span className="remarks row wrap">
           {coarse && <span className="muted">Not recorded in detail</span>}
           {run !== undefined && <LinkedRun ns={ns} id={run} label="Child" />}
           {messages.slice(0, MESSAGES).map((id) => (
