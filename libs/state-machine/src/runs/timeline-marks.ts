@@ -53,6 +53,13 @@ const changedMsOf = (run: StoredRun, { changedMs }: HeadRow): number =>
 export const createdMsOf = (run: StoredRun, version: HeadRow): number =>
   version.createdMs || changedMsOf(run, version);
 
+/** Whether a running run shows no sign of a change since its first claim. */
+function isAtFirstClaim(run: StoredRun): boolean {
+  const hasWaited =
+    run.hasAsked || ['sleeps', 'children', 'last_wait', 'wakes'].some((name) => run.fields.has(name));
+  return run.count('attempts') === 1 && !hasWaited && !run.isStopping && run.value('restart') !== true;
+}
+
 /** The head of a timeline, and the marks that follow its stored ones. */
 export class TimelineMarks {
   readonly marks: Mark[] = [];
@@ -147,7 +154,7 @@ export class TimelineMarks {
     const attempts = run.count('attempts');
     const error = newError(undefined, run);
     const hasOnlyWaited = !isUnrecorded && head.phase.kind === 'none' && run.status === 'queued';
-    const hasOnlyQueued = attempts === 0 || (attempts === 1 && phase.kind === 'attempt' && !run.hasAsked);
+    const hasOnlyQueued = attempts === 0 || (phase.kind === 'attempt' && isAtFirstClaim(run));
     const period = { startMs: head.sinceMs, endMs: changedMs, error };
     const isEmpty = changedMs === head.sinceMs && error === undefined && !run.isFinished;
     if (!hasOnlyWaited && !isEmpty)
