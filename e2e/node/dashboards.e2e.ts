@@ -8,7 +8,7 @@ import { ServerProcess } from '../../tools/launcher/server-process';
 const OF_PROMETHEUS = new Set(['up']);
 /** Keywords of the query language and label names, which look like metrics. */
 const NOT_METRICS =
-  /^(abs|sum|rate|increase|histogram_quantile|by|max|min|count|on|group_right|or|unless|offset|and|without|last_over_time|max_over_time|predict_linear|vector|time|le|op|result|code|cluster|group|instance|cause|reason|type|kind|peer|use|kid|job|ns|source|queue|version|status|work|name|state|m|h|d)$/;
+  /^(abs|sum|rate|increase|histogram_quantile|by|max|min|count|on|group_right|or|unless|offset|and|without|last_over_time|max_over_time|predict_linear|vector|time|le|op|result|code|cluster|group|instance|cause|reason|type|kind|peer|use|kid|job|ns|source|queue|version|status|work|name|state|agent|m|h|d)$/;
 
 /** Metrics of Node.js; the dashboard uses only some of them. */
 const OF_NODE = /^(nodejs|process)_/;

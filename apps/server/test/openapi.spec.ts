@@ -189,7 +189,7 @@ describe('the OpenAPI document', () => {
       'GET /v1/{ns}/runs-summary',
       'POST /v1/{ns}/watch',
       'POST /v1/watch',
-      ...['events', 'journal'].map((path) => `GET /v1/{ns}/runs/{id}/${path}`),
+      ...['events', 'journal', 'timeline'].map((path) => `GET /v1/{ns}/runs/{id}/${path}`),
       ...['reports', '{id}/answers'].map((path) => `POST /v1/{ns}/runs/${path}`),
     ];
     const streams = ['GET', 'PUT', 'POST', 'DELETE'].map((method) => `${method} /v1/{ns}/streams/{id}`);

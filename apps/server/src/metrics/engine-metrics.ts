@@ -41,7 +41,7 @@ export interface EngineObserver {
   /** Sets the source of the gauges; scrapes omit them until then. */
   readGauges(gauges: () => EngineGauges): void;
   readQuotas(report: () => readonly QuotaReport[]): void;
-  readRuns(report: () => Promise<RunsReport>): void;
+  readRuns(runs: RunMetrics): void;
   readTriggers(throttled: () => ReadonlyMap<string, number>): void;
 }
 
