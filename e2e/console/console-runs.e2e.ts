@@ -83,7 +83,7 @@ function runTests(): void {
     await ui.shows('<i>t</i>User: My <b>kettle</b> leaksQueued', ui.named('Conversations'));
     await ui.click('link', '<i>t</i>');
     await ui.shows(/Queued.*Sent by web.*No worker has taken this run/, run('one'));
-    await ui.shows(/Queued.*Waits for an earlier run Stop$/, run('two'));
+    await ui.shows(/Queued.*Waits for an earlier run StopTimeline$/, run('two'));
 
     const handler: RunHandler = async ({ id, attempt, emit, signal }) => {
       if (id === 'two') return 'Still here.';
@@ -95,7 +95,10 @@ function runTests(): void {
       return signal.throwIfAborted();
     };
     serve(handler, { retryDelayMs: 1 });
-    await ui.shows(/leaksAssistantA draftRunningRun oneAttempt 1Worker w1Sent by web StopUserHello/, chat());
+    await ui.shows(
+      /leaksAssistantA draftRunningRun oneAttempt 1Worker w1Sent by web StopTimelineUserHello/,
+      chat(),
+    );
     failure.open();
     await ui.shows(/leaksAssistantLet me <img src=x> check.Running.*Attempt 2.*model is overloaded/, chat());
     expect(await chat().locator('b, img').count()).toBe(0);
@@ -103,7 +106,7 @@ function runTests(): void {
 
     await button(run('one'), 'Stop').click();
     await ui.click('button', 'Stop the run');
-    await ui.shows(/check.Stopped.*Stopped by olgaUserHello\?AssistantStill here.Done/, chat());
+    await ui.shows(/check.Stopped.*Stopped by olgaTimelineUserHello\?AssistantStill here.Done/, chat());
   });
 
   it('shows a stored thread and its run as one conversation, and sends a failed input again once', async () => {
