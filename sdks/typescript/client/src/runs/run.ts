@@ -30,6 +30,30 @@ export interface RunWait {
   readonly until: string | null;
 }
 
+/** A period in the timeline of a run. */
+export interface RunTimelineItem {
+  /** Each try of a function of `once` is an `effect`. `backoff` is the delay after a failure. */
+  readonly type: 'queue' | 'attempt' | 'effect' | 'question' | 'sleep' | 'child' | 'receive' | 'backoff';
+  /** The name of an effect or a wait, the number of an attempt, or the agent of a queue. */
+  readonly name: string | null;
+  /** The time at which it began, RFC 3339. */
+  readonly start: string;
+  /** The time at which it ended; `null` while it is open. */
+  readonly end: string | null;
+  /** A short text of its error; otherwise `null`. */
+  readonly error: string | null;
+  /** Of a `queue`: the reason for which the run has waited; `null` if the item is coarse. */
+  readonly reason?: 'no_worker' | 'thread_busy' | 'limit' | 'delay' | null;
+  /** Of a `child`: the id of its run. */
+  readonly run?: string;
+  /** Of a `receive`: the ids of the messages that it has taken. */
+  readonly messages?: readonly string[];
+  /** Set if the item stands for a period without a record. */
+  readonly coarse?: true;
+  /** Set if items before this one were left out, because of the size limit. */
+  readonly followsGap?: true;
+}
+
 /** A message that `receive` has taken. */
 export interface RunMessage<Input = unknown> {
   /** The id of the run as which it was sent. */
@@ -86,6 +110,8 @@ export interface Run<Input = unknown, Output = unknown> {
   readonly continues?: string | null;
   /** The id of the run that continues this failed one; otherwise `null`. */
   readonly successor?: string | null;
+  /** The id of the first run in its chain of retries; otherwise its own. `null` on servers up to version 0.4. */
+  readonly firstId?: string | null;
   /** The topic of a message; otherwise `null`. */
   readonly topic?: string | null;
   /** The id of the run that has taken this message, which is then `done` without an output; otherwise `null`. */

@@ -53,6 +53,34 @@ class RunWait(WireModel):
     """The time at which the wait ends."""
 
 
+class RunTimelineItem(WireModel):
+    """A period in the timeline of a run."""
+
+    type: str
+    """``queue``, ``attempt``, ``effect``, ``question``, ``sleep``, ``child``, ``receive`` or ``backoff``.
+
+    Each try of a function of ``once`` is an ``effect``. ``backoff`` is the delay after a failure.
+    """
+    name: str | None = None
+    """The name of an effect or a wait, the number of an attempt, or the agent of a queue."""
+    start: str
+    """The time at which it began."""
+    end: str | None = None
+    """The time at which it ended; ``None`` while it is open."""
+    error: str | None = None
+    """A short text of its error."""
+    reason: str | None = None
+    """Of a ``queue`` that is not coarse: ``no_worker``, ``thread_busy``, ``limit`` or ``delay``."""
+    run: str | None = None
+    """Of a ``child``: the id of its run."""
+    messages: list[str] = []
+    """Of a ``receive``: the ids of the messages that it has taken."""
+    coarse: bool = False
+    """Whether the item stands for a period without a record."""
+    follows_gap: bool = False
+    """Whether items before this one were left out, because of the size limit."""
+
+
 class RunMessage(WireModel):
     """A message that a handler has taken with ``receive``."""
 
@@ -109,6 +137,8 @@ class Run(WireModel):
     """The id of the failed run that this one continues, after ``retry``."""
     successor: str | None = None
     """The id of the run that continues this one, after ``retry``."""
+    first_id: str | None = None
+    """The id of the first run in its chain of retries; otherwise its own. ``None`` on servers up to version 0.4."""
     topic: str | None = None
     """The topic of a message."""
     taken_by: str | None = None

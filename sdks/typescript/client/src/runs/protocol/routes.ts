@@ -22,6 +22,7 @@ import {
   type RunEvent,
   type RunMessage,
   type RunQuestion,
+  type RunTimelineItem,
   type RunTrigger,
   type RunWait,
 } from '../run.js';
@@ -30,12 +31,13 @@ import { attempts } from '../tenancy.js';
 /** A run as the server sends it. */
 export interface RunJson extends Omit<
   Run,
-  'retryOf' | 'takenBy' | 'trigger' | 'waitsFor' | 'createdAt' | 'updatedAt'
+  'retryOf' | 'firstId' | 'takenBy' | 'trigger' | 'waitsFor' | 'createdAt' | 'updatedAt'
 > {
   readonly waits_for: readonly RunWait[];
   readonly retry_of: string | null;
   /** Absent on servers of 0.4. */
   readonly taken_by?: string | null;
+  readonly first_id?: string;
   readonly trigger?:
     | { readonly id: string; readonly due_at: string; readonly missed: number }
     | { readonly id: string; readonly object_id: string; readonly commit_seq: number }
@@ -44,6 +46,8 @@ export interface RunJson extends Omit<
   readonly created_at: string;
   readonly updated_at: string;
 }
+
+type TimelineItemJson = Omit<RunTimelineItem, 'followsGap'> & { readonly follows_gap?: true };
 
 /** A run that was sent, and whose current state has not been read. */
 export type PendingRun = Pick<RunJson, 'id' | 'agent'> & { readonly status: 'queued' };
@@ -109,6 +113,8 @@ export interface ReplayHints {
   readonly notes?: readonly StoredNote[];
   readonly tries?: StoredTries;
   readonly causes?: { readonly run: string; readonly attempt: number; readonly calls: readonly Cause[] };
+  /** By the places of the waits that have no span yet: their starts, in milliseconds since 1970. */
+  readonly spans?: Readonly<Record<string, number>>;
 }
 
 /** The failed tries of the effects with one name. */
@@ -202,6 +208,8 @@ export interface ClaimedRun extends JournalPage {
   readonly listener?: string;
   /** Absent until all nodes support messages. */
   readonly can_receive?: boolean;
+  /** Set if the server accepts the tries of effects. */
+  readonly timeline?: boolean;
   /** The run may have killed its last workers. */
   readonly suspect?: true;
   readonly lease: Lease;
@@ -293,6 +301,7 @@ export function runOf<Input, Output>(json: RunJson, requested: string): Run<Inpu
   } = json;
   const renamed = {
     retryOf: json.retry_of,
+    firstId: json.first_id ?? null,
     takenBy: json.taken_by ?? null,
     trigger: triggerOf(json),
     waitsFor: json.waits_for,
@@ -365,6 +374,11 @@ export class RunRoutes {
 
   async list(search: Record<string, string>): Promise<Page<RunJson>> {
     return pageOf(await this.request('GET', `?${new URLSearchParams(search).toString()}`));
+  }
+
+  async timeline(id: string): Promise<RunTimelineItem[]> {
+    const { items } = pageOf<TimelineItemJson>(await this.request('GET', `${pathOf(id)}/timeline`));
+    return items.map(({ follows_gap: followsGap, ...item }) => (followsGap ? { followsGap, ...item } : item));
   }
 
   answer(id: string, question: string, value: unknown): Promise<RunJson> {
@@ -552,9 +566,7 @@ export class RunRoutes {
     const all = { ...headers, ...(body !== undefined && { 'content-type': 'application/json' }) };
     const response = await sender
       .send({ method, path: this.root + path, headers: all, body, ...options }, { signal })
-      .catch((error: unknown) =>
-        explainOldServer(error, this.isPool ? 'pools' : path.endsWith('/retry') ? 'retry' : 'runs'),
-      );
+      .catch((error: unknown) => explainOldServer(error, this.isPool ? 'pools' : featureOf(path)));
     const position = session && positionOf(response);
     if (position !== undefined) session?.saw(this.ns.name, position);
     return response;
@@ -566,7 +578,11 @@ const MISSING_FEATURES = {
   pools: 'this server has no pools; upgrade it, or name a namespace instead of a pattern',
   retry: "this server can't continue failed runs; upgrade it, or send a run with retryOf",
   triggers: 'this server has no triggers; upgrade it',
+  timeline: 'this server has no timelines; upgrade it',
 };
+
+const featureOf = (path: string): keyof typeof MISSING_FEATURES =>
+  (['retry', 'timeline'] as const).find((feature) => path.endsWith(`/${feature}`)) ?? 'runs';
 
 export function explainOldServer(error: unknown, feature: keyof typeof MISSING_FEATURES): never {
   if (!(error instanceof UnknownRouteError) || error.code !== 'unknown_route') throw error;

@@ -37,6 +37,7 @@ from .journal import Journal
 from .output.output import Output
 from .parts import Parts
 from .scopes import Scope
+from .spans import Spans
 from .stay import Stay
 from .unread_errors import UnreadErrors, is_interruption
 
@@ -81,6 +82,7 @@ class Attempt:
         self.reports = Reports(outbox, claimed, self.driver.interrupt)
         self.output = Output(self.reports)
         self.journal = Journal(claimed, self.reports, overtaken.reach, lambda: worker.slots.acquit(self.driver))
+        self.spans = Spans(claimed, self.journal, self.lock)
         self.parts = Parts(
             claimed,
             self.driver,
@@ -88,6 +90,7 @@ class Attempt:
             self.journal,
             self.output,
             self.reports,
+            self.spans,
             self.warn,
             report,
             self.lock,
@@ -99,12 +102,12 @@ class Attempt:
         self.inbox = Inbox(self.parts, self.waits)
         self.unawaited: dict[object, str] = {}
         """The calls that have had no effect yet, with their descriptions."""
-        self._stay = Stay(self.parts, self.waits, worker.slots, outbox.timers)
+        self.stay = Stay(self.parts, self.waits, worker.slots, outbox.timers)
         hooks = EffectHooks(
             overtaken=overtaken,
             earlier=self._earlier,
             retry=worker.retry,
-            before_effect=self._stay.publish_questions,
+            before_effect=self.stay.publish_questions,
             sleep=self.waits.sleep,
             on_failure=self.unread.add,
             on_raise=self.unread.watch,
@@ -187,7 +190,7 @@ class Attempt:
 
     async def committed(self, commit: Awaitable[None]) -> None:
         """A branch that waits for a commit keeps its handler from becoming idle."""
-        with nullcontext() if self._stay.is_resting or self.driver.is_ending else self.driver.working(is_commit=True):
+        with nullcontext() if self.stay.is_resting or self.driver.is_ending else self.driver.working(is_commit=True):
             await commit
 
     async def flush(self, is_async: bool) -> None:
@@ -261,7 +264,7 @@ class Attempt:
                         "close such waits with race, and keep slow work within once or hold"
                     )
                 self._warn_of_unreached_effects()
-                return self._stay.suspension(bool(closing.each_answer))
+                return self.stay.suspension(bool(closing.each_answer))
             case "result":
                 return self._done() if self.error is None else self.error
 
@@ -279,11 +282,12 @@ class Attempt:
         return end_after(error, Obstacle("unstorable") if is_refused else obstacle, hint)
 
     async def report(self, end: Mapping[str, Any]) -> None:
+        self.spans.leave_waits(end["type"] in ("done", "fail") or self.driver.reason == "stopped")
         # Without its notes, the next attempt or a successor could take another path.
         with self.lock:
             saving = [] if end["type"] == "done" else self.journal.save()
             if end["type"] == "retry":
-                saving += self._stay.reopen_questions()
+                saving += self.stay.reopen_questions()
         try:
             await self.reports.stored(self.routes.is_async, *saving)
         except ApiError as error:
@@ -310,6 +314,7 @@ class Attempt:
             case TakeNote():
                 self.journal.add_note(action.note)
                 if action.note["type"] == "revoke":
+                    self.spans.revoke(action.note["call"])
                     self.waits.revoked.add(action.note["call"].partition("\n")[0])
             case Keep():
                 self.effects.keep_error(action.id, action.is_tentative)
@@ -319,11 +324,11 @@ class Attempt:
                 self.effects.abort(action.id)
                 self.waits.close(action.id)
             case "publish":
-                self._stay.publish()
+                self.stay.publish()
             case "rest":
-                self._stay.rest()
+                self.stay.rest()
             case "wake":
-                self._stay.wake()
+                self.stay.wake()
 
     def _end_with(self, error: BaseException, is_of_branch: bool) -> End:
         is_allowed = not is_of_branch and (self._earlier.version is None or is_only_timeout(error))

@@ -10,6 +10,7 @@ import type { EarlierSteps } from './earlier-steps.js';
 import { Questions } from './questions.js';
 import type { Cause, Outcomes, StoredNote, StoredQuestion } from '../../protocol/routes.js';
 import { checkedDelay, checkedName, checkedSeconds, digestOf, type Run, type RunAnswer } from '../../run.js';
+import { SleepEnds } from './sleep-ends.js';
 import { SleepRounds } from './sleep-rounds.js';
 
 type WaitKind = 'question' | 'sleep' | 'child';
@@ -29,6 +30,7 @@ interface Wait {
 
 export class Waits {
   readonly questions: Questions;
+  readonly sleepEnds = new SleepEnds();
   /** The values of the answers so far. */
   readonly answers: Map<string, unknown>;
   /** The place of the wait that the handler has reached last. */
@@ -46,6 +48,8 @@ export class Waits {
   /** The ranks of the outcomes, and the highest one of the earlier attempts. */
   private readonly orders = new Map<string, number>();
   private lastStoredOrder = 0;
+  /** The places of the failed children and the timed-out questions. */
+  private readonly failed = new Set<string>();
   private sleepRounds: SleepRounds | undefined;
 
   constructor(
@@ -175,6 +179,7 @@ export class Waits {
     const wait = this.open.get(id);
     if (wait?.kind !== 'sleep' || claimed.listener === undefined) return;
     this.started.delete(placeOf('sleep', wait.name));
+    this.sleepEnds.forget(placeOf('sleep', wait.name));
     void reports.start({ type: 'close_sleep', name: wait.name });
   }
 
@@ -199,11 +204,13 @@ export class Waits {
   private addOutcome(place: string, order: number, isError: boolean): void {
     if (this.orders.has(place)) return;
     this.orders.set(place, order);
+    this.sleepEnds.forget(place);
+    if (isError) this.failed.add(place);
     this.parts.driver.send({ type: 'outcome', place, order, error: isError ? 'final' : undefined });
   }
 
   private async waitFor(id: number, wait: Wait): Promise<void> {
-    const { driver, journal, output } = this.parts;
+    const { driver, journal, output, spans } = this.parts;
     const { kind, callName: name, suspends } = wait;
     const { lane, rule, task } = driver.position;
     const place = placeOf(kind, wait.name);
@@ -214,6 +221,7 @@ export class Waits {
     this.reached.add(place);
     journal.reach(place, driver.scopes.effects);
     output.reach(place);
+    spans.reachWait(place, wait.start?.type === 'receive' ? 'receive' : kind, name);
 
     const start = async (): Promise<void> => {
       try {
@@ -228,8 +236,12 @@ export class Waits {
       const isNew = kind === 'child' && this.earlier.isNew(place);
       const event = { id, kind, name, place, errorPlace, lane, rule, task, suspends, isNew };
       const outcome = await driver.call(event, start);
+      spans.endWait(place, outcome === errorPlace || this.failed.has(place) ? 'failed' : 'done');
       if (outcome === errorPlace) throw refusal;
       if ((this.orders.get(place) ?? 0) >= this.lastStoredOrder) output.passLastWait(place);
+    } catch (error) {
+      if (!driver.isClosed) spans.cancelWait(place);
+      throw error;
     } finally {
       isOver = true;
       this.open.delete(id);
@@ -237,17 +249,21 @@ export class Waits {
   }
 
   private async start(id: number, wait: Wait): Promise<void> {
-    const { journal, output, reports } = this.parts;
+    const { journal, output, reports, spans } = this.parts;
     const place = placeOf(wait.kind, wait.name);
     this.open.set(id, wait);
+    spans.startWait(place);
     if (wait.start ? this.started.has(place) : this.questions.isAnnounced(wait.name)) return;
     output.restart();
     output.stopHolding();
     // Output under way counts as work. After it, a question can open together with the status `waiting`.
     if (!wait.start) return reports.flush();
     if (wait.note) journal.addNote(wait.note);
+    const sentMs = performance.now();
     await Promise.all([journal.save(), reports.start(wait.start)]);
     // A handler that fails after a race opens its closed sleep again in each attempt. That is no progress.
-    if (!journal.results.has(placeOf('error', wait.name, 'closed_sleep'))) journal.noteNews();
+    if (journal.results.has(placeOf('error', wait.name, 'closed_sleep'))) return;
+    journal.noteNews();
+    if (wait.start.type === 'sleep') this.sleepEnds.add(place, sentMs, wait.start.seconds);
   }
 }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -20,6 +21,7 @@ from ..output.output_set import canonical_json
 from ..parts import Parts
 from .earlier_steps import EarlierSteps
 from .questions import Question, Questions
+from .sleep_ends import SleepEnds
 from .sleep_rounds import SleepRounds
 
 
@@ -62,6 +64,7 @@ class Waits:
         """``on_raise`` gets the place and the error of a call, in the context of its caller."""
         run = parts.claimed.run
         self.questions = Questions(parts)
+        self.sleep_ends = SleepEnds()
         self.answers: dict[str, Any] = {answer.id: answer.value for answer in run.answers}
         self.returned = {answer.id: answer for answer in run.answers}
         self.last_place: str | None = None
@@ -85,6 +88,8 @@ class Waits:
         """The places of the sleeps and children that the server has started."""
         self._orders: dict[str, int] = {}
         self._last_stored_order = 0
+        self._failed: set[str] = set()
+        """The places of the failed children and the timed-out questions."""
 
     @cached_property
     def rounds(self) -> SleepRounds:
@@ -165,9 +170,11 @@ class Waits:
         if not (wait := self._undelivered.get(id)):
             return
         self._open[id] = wait
+        parts.spans.start_wait(wait.place)
         is_known = wait.place in self._started if wait.start else wait.name in self.questions.announced
         if is_known:
             return parts.driver.send(Finish(id))
+        sent_at = time.monotonic()
 
         def add() -> list[Item] | None:
             parts.output.restart()
@@ -183,6 +190,8 @@ class Waits:
             was_closed = place_of("error", wait.name, "closed_sleep") in parts.journal.results
             if wait.start and not error and not was_closed:
                 parts.journal.note_news()
+                if wait.start["type"] == "sleep":
+                    self.sleep_ends.add(wait.place, sent_at, wait.start["seconds"])
             parts.driver.send(Finish(id, Outcome(_refusal_place(id), error="new") if error else None))
 
         parts.reports.store(add, on_stored)
@@ -191,6 +200,8 @@ class Waits:
         """A call has got its outcome."""
         self._open.pop(id, None)
         wait = self._undelivered.pop(id, None)
+        if wait:
+            self._parts.spans.end_wait(wait.place, "failed" if wait.refusal or wait.place in self._failed else "done")
         if wait and self._orders.get(wait.place, -1) >= self._last_stored_order:
             self._parts.output.pass_last_wait()
         if wait and not wait.refusal:
@@ -201,8 +212,11 @@ class Waits:
     def close(self, id: int) -> None:
         """The last call of a wait was cancelled. A child runs on, and a question closes with the next report."""
         wait = self._undelivered.get(id)
+        if wait:
+            self._parts.spans.cancel_wait(wait.place)
         if wait and self._close_place(wait.place) and wait.kind == "sleep" and self._parts.claimed.may_stay:
             self._started.discard(wait.place)
+            self.sleep_ends.forget(wait.place)
             with suppress(Exception):
                 self._parts.reports.start(json_of({"type": "close_sleep", "name": wait.name}))
 
@@ -250,6 +264,9 @@ class Waits:
 
     def _add_outcome(self, place: str, order: int, is_error: bool) -> None:
         self._orders[place] = order
+        self.sleep_ends.forget(place)
+        if is_error:
+            self._failed.add(place)
         self._parts.driver.send(Outcome(place, order, "final" if is_error else None))
 
     async def _wait_for(self, is_async: bool, waits_of: Callable[[str], list[_Wait]]) -> list[_Wait]:
@@ -274,6 +291,8 @@ class Waits:
             except BaseException:
                 driver.cancel(calls)
                 raise
+            finally:
+                parts.spans.emit_waits()
         return waits
 
     def _open_calls(self, is_async: bool, task: RunTask | None, waits: Sequence[_Wait]) -> list[Pending]:
@@ -293,6 +312,7 @@ class Waits:
             self._reached.add(wait.place)
             parts.journal.reach(wait.place, parts.driver.scopes.effects)
             parts.output.reach(wait.place)
+            parts.spans.reach_wait(wait.place, wait.start["type"] if wait.start else wait.kind, wait.call_name)
         for listener in self.listeners.copy():
             listener()
         if parts.claimed.may_stay:
