@@ -124,6 +124,7 @@ export const CHECKS = [
   { name: 'langgraph/page', set: 'all', seconds: 60, ...tests('tools/adapters/langgraph-page.e2e.ts'), needs: ['chromium', 'python'] },
   { name: 'langgraph/server', set: 'all', seconds: 120, ...tests('tools/adapters/langgraph-server.e2e.ts'), needs: ['chromium', 'python'] },
   { name: 'served-agents', set: 'full', seconds: 1100, isSuite: true, command: `${jest('tools/adapters/(python|typescript).e2e.ts', 'ALL_STEPS=1').command} -t '/(?!langgraph)[^ ]+ tests'`, needs: ['postgres', 'python'] },
+  { name: 'installation/getting-started', set: 'all', seconds: 100, ...tests('tools/adapters/getting-started.e2e.ts'), needs: ['chromium', 'python'] },
   { name: 'installation/npm', set: 'all', seconds: 800, ...tests('tools/adapters/npm-installation.e2e.ts'), needs: ['chromium', 'git'] },
   { name: 'installation/next', set: 'all', seconds: 300, ...tests('tools/adapters/ai-sdk.e2e.ts'), needs: ['chromium', 'git'] },
   { name: 'installation/pip', set: 'all', seconds: 800, ...tests('tools/adapters/pip-installation.e2e.ts'), needs: ['chromium', 'git', 'python'] },
