@@ -34,6 +34,12 @@ export interface Row {
   readonly value: Uint8Array;
 }
 
+/** The layers above RocksDB pass the option on. */
+export interface StoredRange extends KeyRange {
+  /** For callers that only look for large values and references. Restoring the short rows would take most of their time. */
+  readonly keepsShortRows?: boolean;
+}
+
 /** Iterates over the rows as of its creation. The iterator pins old data; it is closed at the end or on a break. */
 export class RocksScan implements IterableIterator<readonly [Uint8Array, Uint8Array]> {
   private open = true;
@@ -42,6 +48,7 @@ export class RocksScan implements IterableIterator<readonly [Uint8Array, Uint8Ar
     private readonly rows: Iterator<Row>,
     private readonly store: ReadStore,
     private readonly snapshot: RocksSnapshot | undefined,
+    private readonly keepsShortRows: boolean,
   ) {
     store.beginRead();
   }
@@ -55,7 +62,7 @@ export class RocksScan implements IterableIterator<readonly [Uint8Array, Uint8Ar
     const next = this.store.guard(() => this.rows.next());
     if (next.done === true) return this.return();
     const { key, value } = next.value;
-    return { done: false, value: [key, restored(key, value)] };
+    return { done: false, value: [key, this.keepsShortRows ? value : restored(key, value)] };
   }
 
   return(): IteratorReturnResult<undefined> {

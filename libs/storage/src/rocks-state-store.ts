@@ -12,7 +12,7 @@ import { storeLargeWrite } from './large-write-thread';
 import { manifestDamage } from './manifest-check';
 import { openDatabase } from './open-database';
 import type { ReadOnlyClone } from './read-only-clone';
-import { RocksPin, RocksScan, RocksSnapshot, type Row } from './rocks-reads';
+import { RocksPin, RocksScan, RocksSnapshot, type Row, type StoredRange } from './rocks-reads';
 import { copyOf, NO_SNAPSHOT, ROCKS_DATA_FILE, type StateMemory } from './rocks-options';
 import { restored, shortened } from './short-rows/short-row';
 import type { StateJobs } from './state-jobs';
@@ -147,7 +147,8 @@ export class RocksStateStore implements StateStore {
     lt,
     reverse = false,
     limit,
-  }: KeyRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
+    keepsShortRows = false,
+  }: StoredRange): Iterable<readonly [key: Uint8Array, value: Uint8Array]> {
     const snapshot = this.commit?.before;
     const rows = this.guard(() => {
       const range = (snapshot?.rows ?? this.database).getRange({
@@ -161,7 +162,7 @@ export class RocksStateStore implements StateStore {
       }) as Iterable<Row>;
       return range[Symbol.iterator]();
     });
-    return new RocksScan(rows, this, snapshot?.share());
+    return new RocksScan(rows, this, snapshot?.share(), keepsShortRows);
   }
 
   pin(range: Pick<KeyRange, 'gte' | 'lt'>): PinnedRows {

@@ -8,8 +8,11 @@ import { RocksDatabase } from '@harperfast/rocksdb-js';
 import fc from 'fast-check';
 import { changeKey, Table } from '#state-machine';
 import { propertyRuns } from '#testkit';
+import { PackedStateStore } from '../packed-state-store';
 import { DEFAULT_STATE_MEMORY as memory, openOptions } from '../rocks-options';
 import { RocksStateStore } from '../rocks-state-store';
+import { ValueFiles } from '../values/value-files';
+import { ValueReader } from '../values/value-reader';
 import { backgroundWriter } from '../write-thread';
 import { PHRASES } from './phrases';
 import { restored, shortened } from './short-row';
@@ -93,6 +96,13 @@ describe.each(['write', 'writeInSteps', 'the write thread'])('the rows of %s', (
     const lengths = puts.map(([key]) => (database.getBinarySync(key) as Uint8Array).length);
     database.close();
     expect(lengths).toEqual(GOLDEN.map(({ short }) => short.length));
+  });
+
+  it('stay short in a search for large values', () => {
+    const reader = new ValueReader(new PackedStateStore(store), new ValueFiles(folder));
+    expect([...reader.pages(Infinity)].flat().map(([, value]) => value)).toEqual(
+      GOLDEN.map(({ short }) => short),
+    );
   });
 
   it('are whole for every kind of read', () => {

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import type { KeyRange, PinnedRows, StateReader } from '#state-machine';
 import { MappedScan, type Row } from '../derived-scan';
+import type { StoredRange } from '../rocks-reads';
 import { decompress } from './compression';
 import {
   decodeReference,
@@ -88,7 +89,10 @@ export class ValueReader implements StateReader {
     return () => !open.some((read) => this.reads.has(read));
   }
 
-  /** Yields the rows of `tables` that may have large values. Each page is current, and stands for about `pageBytes` of values. */
+  /**
+   * Yields the rows of `tables` that may have large values. Each page is current, and stands for about `pageBytes` of values.
+   * Its other rows can be in their short form.
+   */
   *pages(pageBytes: number): Generator<readonly Row[], void, void> {
     for (const range of VALUE_RANGES) {
       let page = this.firstRows(range, pageBytes);
@@ -111,7 +115,8 @@ export class ValueReader implements StateReader {
   private firstRows(range: KeyRange, mostBytes: number): readonly Row[] {
     const rows: Row[] = [];
     let bytes = 0;
-    for (const row of this.tables.scan({ ...range, limit: PAGE_ROWS })) {
+    const page: StoredRange = { ...range, limit: PAGE_ROWS, keepsShortRows: true };
+    for (const row of this.tables.scan(page)) {
       rows.push(row);
       bytes += row[1].length + storedBytesOf(this.piecesIn(...row));
       if (bytes >= mostBytes) break;
