@@ -170,7 +170,7 @@ Options of failures:
 
 Options of runs:
   --rows A,B        these of one (node), three (nodes), bytes, python (default one,three,bytes)
-  --seconds N       also scales the warm-up, and the numbers of lone runs, sleeps and stored runs
+  --seconds N       scales the warm-up, the load (17 times as long), and the numbers of lone runs, sleeps and stored runs
   --objects N       number of old runs in python (default 100000)
 
 Options of storage:

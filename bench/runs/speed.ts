@@ -20,6 +20,8 @@ const LONG_RUN: RunShape = { ...THREE_STEPS, steps: 200 };
 const SLEEPING_RUN: RunShape = { ...THREE_STEPS, resultBytes: 2_000, sleeps: true };
 /** The number of lone runs, and of sleeps, for each of `--seconds`. */
 const SAMPLES_PER_SECOND = 20;
+/** The seconds of load for each of `--seconds`. A short period would miss flushes, compactions and scrubbing. */
+const LOAD_FACTOR = 17;
 
 /**
  * Returns the medians of rounds in which the systems take turns. Each turn has new processes: idle nodes of the other
@@ -55,7 +57,11 @@ async function measureRound(system: System, seconds: number): Promise<Speed> {
     (await system.send({ shape, concurrency: 1, runs })).medianMs;
   const samples = SAMPLES_PER_SECOND * seconds;
   const startCpuMs = totalCpuMs();
-  const load = await system.send({ shape: THREE_STEPS, concurrency: CONCURRENT_RUNS, seconds });
+  const load = await system.send({
+    shape: THREE_STEPS,
+    concurrency: CONCURRENT_RUNS,
+    seconds: LOAD_FACTOR * seconds,
+  });
   return {
     runsPerSecond: load.runs / load.seconds,
     cpuMsPerRun: (totalCpuMs() - startCpuMs) / load.runs,
