@@ -103,7 +103,8 @@ function printFields(
   run: Run,
   timeline?: readonly RunTimelineItem[],
 ): void {
-  if (!forPeople(options, terminal)) return printJson(terminal, { ...fieldsOf(run), timeline });
+  if (!forPeople(options, terminal))
+    return printJson(terminal, { ...fieldsOf(run), timeline: timeline?.map(withWireNames) });
   printObject(terminal, { ...fieldsOf(run), waits_for: waitsOf(run) });
   if (!timeline) return;
   terminal.out('\n');

@@ -2,14 +2,6 @@
 import type { RunTimelineItem } from '#client';
 import { shortened } from '../cluster/table';
 
-/** With the fields of the HTTP API that only some items have. */
-interface Item extends RunTimelineItem {
-  readonly run?: string;
-  readonly messages?: readonly string[];
-  readonly coarse?: boolean;
-  readonly follows_gap?: boolean;
-}
-
 export const TIMELINE_HEAD = ['START', 'DURATION', 'TYPE', 'NAME', 'DETAILS'];
 
 const REASONS: Readonly<Record<string, string>> = {
@@ -31,7 +23,10 @@ export function durationText(ms: number): string {
 }
 
 /** `causeOf` returns the line of an error that explains it. */
-export function timelineRows(items: readonly Item[], causeOf: (error: string) => string): string[][] {
+export function timelineRows(
+  items: readonly RunTimelineItem[],
+  causeOf: (error: string) => string,
+): string[][] {
   const originMs = Date.parse(items[0]?.start ?? '');
   return items.flatMap((item) => {
     const { type, name, start, end, error, reason, run, messages, coarse } = item;
@@ -49,6 +44,6 @@ export function timelineRows(items: readonly Item[], causeOf: (error: string) =>
       name ?? '',
       shortened(details.filter(Boolean).join('; '), 160),
     ];
-    return item.follows_gap ? [['…', '', '', '', 'items were left out (size limit)'], row] : [row];
+    return item.followsGap ? [['…', '', '', '', 'items were left out (size limit)'], row] : [row];
   });
 }
