@@ -13,6 +13,7 @@ export * from './streams';
 export * from './runs';
 export * from './triggers';
 export type * from './run-reads';
+export * from './run-statuses';
 export * from './run-timelines';
 export * from './search';
 export * from './erasures';

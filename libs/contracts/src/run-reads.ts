@@ -1,6 +1,6 @@
 // Reads of the index of runs. Each covers the matching namespaces of one group; `ns` only leads to that group.
 import type { NamespacePattern } from './limits';
-import type { RunState, RunStatus } from './runs';
+import type { RunState, RunStatus } from './run-statuses';
 
 /** The order of runs within a group: the time of the last change, then numbers that make it unique. Missing ones count as 0. */
 export type RunPlace = readonly number[];

@@ -1,6 +1,6 @@
 // The timeline of a run; see docs/reference/run-timelines.md.
 import { LIMITS } from './limits';
-import type { RunStatus } from './runs';
+import type { RunStatus } from './run-statuses';
 
 export const TIMELINE_TYPES = [
   'queue',

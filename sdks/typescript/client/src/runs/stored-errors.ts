@@ -76,6 +76,9 @@ export function causesOf(error: unknown): readonly unknown[] {
   return [...found];
 }
 
+export const isInterruption = (error: unknown): boolean =>
+  causesOf(error).some((cause) => isErrorOf(cause, sdkErrors.RunInterrupted));
+
 export const classNameOf = (error: unknown): string =>
   (error as { readonly constructor?: { readonly name?: string } } | undefined)?.constructor?.name || 'Error';
 

@@ -10,7 +10,7 @@ import { OvertakenResults } from '../fallbacks/overtaken-results.js';
 import { EarlierSteps } from './calls/earlier-steps.js';
 import { Inbox, isImmediate } from './calls/inbox.js';
 import { verdictOn } from './causes.js';
-import { isInterruption, UnreadErrors } from './unread-errors.js';
+import { UnreadErrors } from './unread-errors.js';
 import { Journal, placeOf } from './journal.js';
 import { type AttemptEnd, isRefusedContent, type Outbox, Reports } from '../protocol/outbox.js';
 import { Output } from './output/output.js';
@@ -22,7 +22,7 @@ import { type OutputEvent, type RunMessage, validOutput } from '../run.js';
 import type { Slots } from '../slots.js';
 import { Spans } from './spans.js';
 import { Stay } from './stay.js';
-import { causesOf, isErrorOf } from '../stored-errors.js';
+import { causesOf, isErrorOf, isInterruption } from '../stored-errors.js';
 import { Waits } from './calls/waits.js';
 
 /** The return value or the error of a handler. */

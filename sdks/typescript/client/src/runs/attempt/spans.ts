@@ -5,10 +5,9 @@
 import { activeContext, type Span, type Tracer, tracerOf, withTraceparent } from '../../sharing/trace.js';
 import type { AttemptEnd } from '../protocol/outbox.js';
 import type { ClaimedRun } from '../protocol/routes.js';
-import { classNameOf, summaryOf, traceOf } from '../stored-errors.js';
+import { classNameOf, isInterruption, summaryOf, traceOf } from '../stored-errors.js';
 import { textOf } from '../../work.js';
 import { type Journal, placeOf } from './journal.js';
-import { isInterruption } from './unread-errors.js';
 
 export type WaitType = 'question' | 'sleep' | 'child' | 'receive';
 type WaitOutcome = 'done' | 'failed' | 'cancelled';

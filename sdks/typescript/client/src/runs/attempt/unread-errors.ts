@@ -1,13 +1,9 @@
 // The errors of calls that the handler doesn't read, because it awaits neither the call nor the branch around it. Each goes
 // to the worker's `onError` once.
-import { RunInterrupted } from '../../errors.js';
 import { reportIfUnhandled } from '../fallbacks/unhandled-rejections.js';
-import { causesOf, isErrorOf } from '../stored-errors.js';
+import { causesOf, isInterruption } from '../stored-errors.js';
 import { textOf } from '../../work.js';
 import type { AttemptParts } from './parts.js';
-
-export const isInterruption = (error: unknown): boolean =>
-  causesOf(error).some((cause) => isErrorOf(cause, RunInterrupted));
 
 /** `await` calls the method `then` only on a subclass. */
 class CallPromise<Result> extends Promise<Result> {
