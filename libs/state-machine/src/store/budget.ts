@@ -1,6 +1,6 @@
 // The one limit of the work of a log entry; see docs/adr/0210-commit-budget.md. Logs are replayed, so a change of any
 // number here needs a new version of the rules.
-import { ByteReader } from '#codec';
+import { sizedLength } from '#codec';
 import { Table } from './format';
 import { readWork, ROW_BYTES } from './steps';
 
@@ -93,8 +93,10 @@ export class Budget {
 /** A run is only read or deleted at a price that includes the last row of its timeline. Its further pages count. */
 function isPaidWithRun(key: Uint8Array): boolean {
   if (key[0] !== Table.timelines) return false;
-  const bytes = new ByteReader(key, 5);
-  return bytes.varint() === bytes.remaining;
+  // The id follows the table and the namespace, after a varint of one or two bytes. An overlay accepts any key.
+  const low = key[5] ?? 0;
+  const idBytes = low < 0x80 ? low : low - 0x80 + 0x80 * (key[6] ?? 0);
+  return key.length === 5 + sizedLength(idBytes);
 }
 
 /** Idempotency records contain the texts of rejections, which can differ between the releases of two replicas. */
