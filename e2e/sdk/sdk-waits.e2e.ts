@@ -263,7 +263,7 @@ it('does not wait for the rounds of a sleep that a worker of 0.3 has passed', as
 describe('the end of a sleep', () => {
   afterEach(() => jest.restoreAllMocks());
 
-  it('makes the run running before its outcome arrives, and the handler continues only afterwards', async () => {
+  it('is reported before its outcome arrives, and a late outcome lets the handler rest again', async () => {
     const receive = Reflect.get(Waits.prototype, 'receive');
     const withheld: (() => void)[] = [];
     jest.spyOn(Waits.prototype, 'receive').mockImplementation(function (this: Waits, outcomes) {
@@ -278,7 +278,10 @@ describe('the end of a sleep', () => {
     const { id } = await runs.send('thread', null);
     await whileServing(runs, handler, { suspendAfterSeconds: DAY }, async () => {
       await until('the outcome', () => withheld.length > 0);
-      await until('the wake', async () => (await runs.get(id)).status === 'running');
+      await until('the wake and the rest', async () => {
+        const attempts = (await runs.timeline(id)).filter(({ type }) => type === 'attempt');
+        return attempts.length === 2 && attempts.every(({ end }) => end !== null);
+      });
       expect(hasContinued).toBe(false);
       for (const deliver of withheld) deliver();
       expect(await runs.wait(id)).toMatchObject({ status: 'done', attempts: 1 });

@@ -519,7 +519,7 @@ def test_a_timeout_of_a_future_has_the_same_winner_in_a_replay(url):
 
 
 @pytest.mark.parametrize("kind", ["Client", "AsyncClient"])
-def test_the_end_of_a_sleep_makes_the_run_running_before_its_outcome_arrives(kind, url):
+def test_the_end_of_a_sleep_is_reported_early_and_a_late_outcome_lets_the_handler_rest_again(kind, url):
     receive, withheld, continued = Waits.receive, [], []
 
     def withhold(waits, outcomes):
@@ -532,6 +532,9 @@ def test_the_end_of_a_sleep_makes_the_run_running_before_its_outcome_arrives(kin
         await result_of(run.sleep("nap", 0.05))
         continued.append(run.attempt)
 
+    def is_past_attempt(item):
+        return item.type == "attempt" and item.end is not None
+
     name = uuid.uuid4().hex
     with (
         agentstate.Client(url) as client,
@@ -541,7 +544,7 @@ def test_the_end_of_a_sleep_makes_the_run_running_before_its_outcome_arrives(kin
         runs = client.runs(name)
         id = runs.send("thread", None).id
         waits, outcomes = until("the outcome", lambda: withheld)[0]
-        until("the wake", lambda: runs.get(id).status == "running")
+        until("the wake and the rest", lambda: sum(is_past_attempt(item) for item in runs.timeline(id)) == 2)
         assert continued == []
         with waits._parts.lock:
             receive(waits, outcomes)

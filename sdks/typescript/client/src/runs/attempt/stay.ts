@@ -10,6 +10,8 @@ import type { Waits } from './calls/waits.js';
 const EVICTION_DELAY_MS = 5_000;
 /** The time between two requests of a handler to continue, while its namespace is at `max_running`. */
 const HELD_BACK_DELAY_MS = 250;
+/** After an early wake, a handler waits this long for the outcome of its sleep before it counts as idle again. */
+const OUTCOME_DELAY_MS = 100;
 
 export class Stay {
   isResting = false;
@@ -95,17 +97,32 @@ export class Stay {
    * two that overlap. The handler still continues only after the outcome.
    */
   private wakeEarly(): void {
-    const { claimed, reports } = this.parts;
+    const { claimed, driver, reports } = this.parts;
+    const { waits } = this;
+    waits.sleepEnds.forgetFirst();
     // The handler may close a question before it wakes, and this report would leave that open.
-    if (this.waits.namesOf('question').length > 0 || !this.slots.takeSpare(claimed)) return;
+    if (waits.namesOf('question').length > 0 || !this.slots.takeSpare(claimed)) return;
     const report = (this.earlyWake = this.report(false));
-    const withdraw = (): void => {
-      if (this.earlyWake !== report || !this.isResting) return;
-      this.earlyWake = undefined;
-      this.releaseSlot();
+    const onResponse = (isRunning: boolean): void => {
+      if (this.earlyWake !== report || !this.isResting || driver.isClosed) return;
+      if (isRunning) {
+        this.sleepTimer = setTimeout(() => this.restAgain(), OUTCOME_DELAY_MS);
+      } else {
+        this.earlyWake = undefined;
+        this.releaseSlot();
+      }
     };
     // After a failure, the next report gets the error.
-    report.then(() => reports.isHeldBack && withdraw(), withdraw);
+    report.then(
+      () => onResponse(!reports.isHeldBack),
+      () => onResponse(false),
+    );
+  }
+
+  /** The watch is slow, or the server's clock is behind. The wait must not count as work, or keep the slot. */
+  private restAgain(): void {
+    this.markedPlace = undefined;
+    this.rest().catch((error: unknown) => this.parts.driver.fail(error as Error));
   }
 
   private releaseSlot(): void {

@@ -16,6 +16,8 @@ from .parts import Parts
 _EVICTION_DELAY_MS = 5_000
 # The time between two requests for a place in a namespace that has reached ``max_running``.
 _HELD_BACK_SECONDS = 0.2
+# After an early wake, a handler waits this long for the outcome of its sleep before it counts as idle again.
+_OUTCOME_DELAY_SECONDS = 0.1
 
 
 class Stay:
@@ -29,6 +31,7 @@ class Stay:
         self._slots = slots
         self._next_wake = Alarm(timers, parts.lock, self.wake)
         self._sleep_end = Alarm(timers, parts.lock, self._wake_early)
+        self._late_outcome = Alarm(timers, parts.lock, self._rest_again)
         self._early_wake: list[Item] | None = None
         """The report of ``_wake_early``."""
         self._last_rest = object()
@@ -62,7 +65,7 @@ class Stay:
         this_rest = self._last_rest = object()
         self.is_resting = True
         self._early_wake = None
-        self._sleep_end.clear()
+        self.clear_timers()
         # The slot is free only after the report, so that no more runs are ``running`` than there are slots.
         self._report(free_slot)
 
@@ -84,7 +87,7 @@ class Stay:
             self._report(on_stored, sent)
 
         self.is_resting = False
-        self._sleep_end.clear()
+        self.clear_timers()
         if not self._driver.is_closed:
             self._slots.take(self._driver, on_granted)
 
@@ -104,8 +107,9 @@ class Stay:
             **({"each_answer": True} if each_answer and self._parts.claimed.may_stay else {}),
         }
 
-    def close(self) -> None:
+    def clear_timers(self) -> None:
         self._sleep_end.clear()
+        self._late_outcome.clear()
 
     def _wake_early(self) -> None:
         """Reports the wake at the end of a sleep, instead of after its outcome.
@@ -119,18 +123,27 @@ class Stay:
             return report
 
         def on_stored(error: Exception | None) -> None:
+            if self._early_wake is not report or self._driver.is_closed:
+                return
             # After a failure, the next report gets the error.
-            is_refused = error is not None or self._parts.reports.is_held_back
-            if is_refused and self._early_wake is report and not self._driver.is_closed:
+            if error is not None or self._parts.reports.is_held_back:
                 self._early_wake = None
                 self._free_slot()
+            else:
+                self._late_outcome.set(_OUTCOME_DELAY_SECONDS)
 
+        self._waits.sleep_ends.forget_first()
         # The handler may close a question before it wakes, and this report would leave that open.
         if self._driver.is_closed or self._waits.names_of("question") or not self._slots.take_spare(self._driver):
             return
         report: list[Item] = []
         self._early_wake = report
         self._parts.reports.store(add, on_stored)
+
+    def _rest_again(self) -> None:
+        """The watch is slow, or the server's clock is behind. The wait must not count as work, or keep the slot."""
+        self._marked_place = None
+        self.rest()
 
     def _free_slot(self) -> None:
         self._slots.rest(self._driver, lambda: self._driver.send(Leave(_EVICTION_DELAY_MS)))

@@ -166,7 +166,7 @@ class Turn:
         self.drained.set()
         with self.attempt.lock:
             self.driver.interrupt(reason)
-            self.attempt.stay.close()
+            self.attempt.stay.clear_timers()
             self.worker.slots.release(self.driver)
         # The end has released the lease. After an error, a release would let the next claim repeat it at once.
         self._lease._held.expire()

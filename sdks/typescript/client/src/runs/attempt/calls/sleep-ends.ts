@@ -21,6 +21,12 @@ export class SleepEnds {
     this.endsMs.delete(place);
   }
 
+  /** Each estimate is used once. */
+  forgetFirst(): void {
+    const firstMs = Math.min(...this.endsMs.values());
+    for (const [place, endMs] of this.endsMs) if (endMs === firstMs) this.forget(place);
+  }
+
   /** The time until the first end; `Infinity` without one. */
   get remainingMs(): number {
     return Math.min(...this.endsMs.values()) - performance.now();

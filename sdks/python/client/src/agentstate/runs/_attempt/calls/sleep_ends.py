@@ -25,6 +25,11 @@ class SleepEnds:
         self._known.add(place)
         self._ends.pop(place, None)
 
+    def forget_first(self) -> None:
+        """Each estimate is used once."""
+        if self._ends:
+            self.forget(min(self._ends, key=self._ends.__getitem__))
+
     @property
     def remaining_seconds(self) -> float | None:
         """The time until the first end."""
