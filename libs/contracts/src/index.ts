@@ -11,6 +11,7 @@ export * from './claims';
 export * from './log-entry';
 export * from './streams';
 export * from './runs';
+export * from './tracebacks';
 export * from './triggers';
 export type * from './run-reads';
 export * from './run-statuses';

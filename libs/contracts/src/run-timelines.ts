@@ -1,6 +1,7 @@
 // The timeline of a run; see docs/reference/run-timelines.md.
 import { LIMITS } from './limits';
 import type { RunStatus } from './run-statuses';
+import { exceptionOf } from './tracebacks';
 
 export const TIMELINE_TYPES = [
   'queue',
@@ -15,9 +16,12 @@ export const TIMELINE_TYPES = [
 export const QUEUE_REASONS = ['no_worker', 'thread_busy', 'limit', 'delay'] as const;
 export type QueueReason = (typeof QUEUE_REASONS)[number];
 
-/** Returns the part of an error that a timeline stores. A cut can divide a pair of surrogates, and UTF-8 has no halves. */
+/**
+ * Returns the part of an error that a timeline stores. A traceback has its message at the end. A cut can divide a pair of
+ * surrogates, and UTF-8 has no halves.
+ */
 export const timelineError = (error: string): string =>
-  error.slice(0, LIMITS.timelineErrorCharacters).replace(/\p{Surrogate}/gu, '');
+  (exceptionOf(error) ?? error).slice(0, LIMITS.timelineErrorCharacters).replace(/\p{Surrogate}/gu, '');
 
 export interface TimelineItem {
   readonly type: (typeof TIMELINE_TYPES)[number];

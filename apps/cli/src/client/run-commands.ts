@@ -12,6 +12,7 @@ import {
   type SendOptions,
   stringifyJson,
 } from '#client';
+import { exceptionOf } from '#contracts';
 import { shortened } from '../cluster/table';
 import { CommandFailure, outAndWait, type Terminal, UsageError } from '../terminal';
 import { type ConnectionOptions, forPeople, withClient, withConnectionOptions } from './connection';
@@ -24,8 +25,6 @@ const STATUSES = ['queued', 'running', 'waiting', 'done', 'stopped', 'failed'];
 const PATTERN = 'namespace, or a pattern such as t/eu/*';
 const FILTERS = ['thread', 'agent', 'parent', 'trigger', 'since', 'until', 'limit'] as const;
 const OPTIONS_OF_ONE_NAMESPACE = ['--thread', '--parent', '--trigger', '--taken-by', '--taken'];
-/** The server's limit for the error of a run. */
-const ERROR_CHARACTERS = 16_384;
 
 const RETRY_HELP = `  $ agentstate runs retry 't/eu/*' --agent chat --since 2026-11-23T09:00:00Z
 
@@ -137,8 +136,7 @@ function withFilter(command: Command, statuses: readonly string[]): Command {
 
 /** The exception of a Python traceback follows its last frame. Any other error begins with its message. */
 function causeOf(error: string): string {
-  const frames = error.slice(-ERROR_CHARACTERS).matchAll(/^([ |]*) {2}File ".*\n(?:\1 .*\n)*\1([^\s|].*)/gm);
-  return [...frames].at(-1)?.[2] ?? error.trim().split('\n', 1).join();
+  return exceptionOf(error) ?? error.trim().split('\n', 1).join();
 }
 
 function statusText({ status, successor, takenBy }: Run): string {
