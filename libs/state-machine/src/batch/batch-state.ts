@@ -18,6 +18,7 @@ import {
   versionKey,
 } from '../store/keys';
 import { countLabelRows, type LabelChange, labelKeys } from '../rows/label-rows';
+import { stopLimitClock } from '../rows/limit-clock';
 import { encodeNamespace, type NamespaceRow, readNamespace, readNamespaceName } from '../rows/namespaces';
 import { readRules, Rules, writeRules } from '../rows/rules-row';
 import { isIdOfRun, RunIndexer } from '../rows/run-index';
@@ -326,7 +327,7 @@ export class BatchState {
 
   /** Every change of an object passes here. The budget pays for its index rows now, although they are written later. */
   private noteChange(
-    { ns, seq, operation }: ChangePlace,
+    { ns, seq, operation, tsMs }: ChangePlace,
     id: Uint8Array,
     previous: HeadRow | undefined,
     version: ChangeRow | undefined,
@@ -335,7 +336,10 @@ export class BatchState {
     budget.countChange();
     if (isIdOfRuns(id)) this.touchedRuns.push({ ns: ns.name, seq, operation, id, previous });
     const endsObject = previous !== undefined && previous.createdSeq !== version?.createdSeq;
-    if (endsObject && isIdOfRun(id)) removeTimeline(this.rows, ns.number, decodeUtf8(id, RUN_IDS.run.length));
+    if (endsObject && isIdOfRun(id)) {
+      const phase = removeTimeline(this.rows, ns.number, decodeUtf8(id, RUN_IDS.run.length));
+      if (phase?.kind === 'attempt') stopLimitClock(this.rows, ns.number, tsMs);
+    }
     const indexes = this.fieldIndexes(ns);
     const keepsLabels = previous && version && equalBytes(previous.labels, version.labels);
     if (keepsLabels && indexes.length === 0) return;

@@ -207,10 +207,12 @@ export function* readMarks(
   yield* marksOf(stored.lastMarks, stored.head.originMs);
 }
 
-export function removeTimeline(rows: Overlay, ns: number, id: string): void {
+/** Returns the phase in which the run was. */
+export function removeTimeline(rows: Overlay, ns: number, id: string): Phase | undefined {
   const key = timelineKey(ns, id);
   const stored = id === '' ? undefined : readStoredTimeline(rows, key);
-  if (!stored) return;
+  if (!stored) return undefined;
   for (const page of keptPages(stored)) rows.delete(pageKey(key, page));
   rows.delete(key);
+  return stored.head.phase;
 }

@@ -7,7 +7,7 @@ import { Rules } from '../rows/rules-row';
 import { readStoredTimeline, storeTimeline, timelineKey } from '../rows/timeline-rows';
 import type { ExpiryKey } from '../store/keys';
 import { firstOfQueue } from './free-queues';
-import { readLimitClock, switchLimitClock } from './limit-clock';
+import { readLimitClock, stopLimitClock } from '../rows/limit-clock';
 import { NO_WORKER, TimelineMarks } from './timeline-marks';
 
 export function recordExpiredLease({ rows, rulesVersion }: BatchState, lease: ExpiryKey): void {
@@ -19,9 +19,8 @@ export function recordExpiredLease({ rows, rulesVersion }: BatchState, lease: Ex
   const key = timelineKey(ns, id);
   const stored = readStoredTimeline(rows, key);
   if (stored?.head.phase.kind !== 'attempt') return;
-  const clock = readLimitClock(rows, ns);
-  const timeline = new TimelineMarks(stored.head, clock);
+  const timeline = new TimelineMarks(stored.head, readLimitClock(rows, ns));
   timeline.enter(NO_WORKER, expiresAtMs, 'the worker died or lost its lease');
   storeTimeline(rows, key, stored, timeline);
-  if (clock.isRunning) switchLimitClock(rows, ns, clock, expiresAtMs);
+  stopLimitClock(rows, ns, expiresAtMs);
 }

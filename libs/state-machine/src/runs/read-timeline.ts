@@ -18,7 +18,7 @@ import { type Mark, readMarks, readStoredTimeline, timelineKey } from '../rows/t
 import { prefixRange, tagKey } from '../store/keys';
 import type { StateReader } from '../store/state-reader';
 import { countAbandoned, countRunning, firstOfQueue, headOf } from './free-queues';
-import { readLimitClock } from './limit-clock';
+import { readLimitClock } from '../rows/limit-clock';
 import { StoredRun } from './stored-run';
 import { TimelineItems } from './timeline-items';
 import { createdMsOf, phaseOf, TimelineMarks } from './timeline-marks';

@@ -3,7 +3,7 @@ import { timelineError } from '#contracts';
 import { parseTime } from '../objects/object-rules';
 import type { HeadRow } from '../rows/head-row';
 import type { Mark, Phase, TimelineHead } from '../rows/timeline-rows';
-import { type LimitClock, readingAt } from './limit-clock';
+import { type LimitClock, readingAt } from '../rows/limit-clock';
 import type { StoredRun } from './stored-run';
 
 export const NO_PHASE: Phase = { kind: 'none', detail: 0 };

@@ -2,7 +2,7 @@
 import { type OnceResult, type RunReport, type RunTiming, timelineError } from '#contracts';
 import type { HeadRow } from '../rows/head-row';
 import { type Mark, readStoredTimeline, storeTimeline, timelineKey } from '../rows/timeline-rows';
-import { type LimitClock, readLimitClock, switchLimitClock } from './limit-clock';
+import { type LimitClock, readLimitClock, switchLimitClock } from '../rows/limit-clock';
 import type { RunsCommit } from './runs-commit';
 import type { StoredRun } from './stored-run';
 import { createdMsOf, isSamePhase, newError, phaseOf, TimelineMarks } from './timeline-marks';

@@ -1,4 +1,4 @@
-import type { Command, EffectTry, TimelineItem } from '#contracts';
+import { type Command, commitSeq, type EffectTry, type TimelineItem } from '#contracts';
 import {
   claimRuns,
   type HeldRun,
@@ -68,6 +68,39 @@ it('keeps the beginning, the last error and the end of a long run', () => {
   expect([items[0]?.type, items.at(-1)?.name]).toEqual(['queue', 'step 3999']);
   expect(items.filter(({ followsGap }) => followsGap)).toHaveLength(2);
   expect(storedBytes()).toBeLessThan(36 * 1_024);
+});
+
+it.each(['', '    | '])('keeps the message of a long Python traceback with the margin %j', (margin) => {
+  const frames = listOf(20, (at) => `  File "/app/agent.py", line ${at}, in handle\n    call_model()\n`).join(
+    '',
+  );
+  const traceback = `Traceback (most recent call last):\n${frames}ValueError: 429 from the model`;
+  const error = traceback.replace(/^/gm, margin);
+  reportRuns(group, [startRun(group, NS, { id: 'a' })], { end: { type: 'fail', error } });
+  expect(itemsOf('a').at(-1)?.error).toBe('ValueError: 429 from the model');
+});
+
+it('ends the wait for max_running with the deletion of the running run', () => {
+  const claim = (thread: string): void => {
+    const candidates = group
+      .objects(NS, `runs/queue/${thread}`)
+      .map(({ id, commit_seq: seq }) => ({ id, commitSeq: commitSeq(seq) }));
+    const settings = { owner: 'worker', ttlMs: 60_000, maxAttempts: 5, retryDelayMs: 0, maxRunning: 1 };
+    group.runs(NS, { type: 'claim', candidates, ...settings });
+  };
+  for (const id of ['a', 'b']) sendRun(group, NS, { id });
+  claim('a');
+  group.nowMs += 500;
+  group.succeed({ kind: 'write', ns: NS, operations: [{ op: 'delete', id: 'runs/run/a' }] });
+  group.nowMs += 1_500;
+  claim('b');
+  const queued = itemsOf('b').filter(({ type }) => type === 'queue');
+  // Each command takes a millisecond.
+  expect(queued.map(({ reason, startMs, endMs }) => [reason, endMs! - startMs])).toEqual([
+    ['no_worker', 1],
+    ['limit', 501],
+    ['no_worker', 1_501],
+  ]);
 });
 
 describe('the rows of a timeline', () => {

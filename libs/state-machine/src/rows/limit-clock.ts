@@ -1,7 +1,7 @@
 // A clock that advances while a namespace has as many running runs as `max_running` allows. No command touches the runs that
 // wait for that limit, so each compares two readings to find its share of that time.
 import { ByteReader, ByteWriter } from '#codec';
-import { timelineKey } from '../rows/timeline-rows';
+import { timelineKey } from './timeline-rows';
 import type { Overlay } from '../store/overlay';
 import type { StateReader } from '../store/state-reader';
 
@@ -32,4 +32,10 @@ export function switchLimitClock(rows: Overlay, ns: number, clock: LimitClock, n
   writer.u48(nowMs);
   writer.varint(readingAt(clock, nowMs));
   rows.put(timelineKey(ns, ''), writer.finish());
+}
+
+/** An attempt has ended without a command of runs, and has left its place. */
+export function stopLimitClock(rows: Overlay, ns: number, nowMs: number): void {
+  const clock = readLimitClock(rows, ns);
+  if (clock.isRunning) switchLimitClock(rows, ns, clock, nowMs);
 }
