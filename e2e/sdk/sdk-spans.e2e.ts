@@ -140,3 +140,39 @@ describe.each([600, 0])('with suspendAfterSeconds %i', (suspendAfterSeconds) => 
     });
   });
 });
+
+test('a checkpoint has no span, and an error that a function has caught fails its span', async () => {
+  const handler: RunHandler = async (run) => {
+    await run.once('state', () => 1, { checkpoint: true });
+    await run.once('model', () => null, { caughtError: () => new RangeError('429') });
+  };
+  await servedRun(client, handler, {});
+  expect(outcomes()).toEqual(['effect model: failed']);
+  expect(named('effect model').status.message).toBe('RangeError: 429');
+});
+
+test('a run that was sent without a span does not join the trace around its worker', async () => {
+  const runs = client.runs(randomUUID());
+  const { id } = await runs.send('t', null);
+  const handler: RunHandler = () => null;
+  await tracer.startActiveSpan('startup', () => whileServing(runs, handler, {}, () => runs.wait(id)));
+  expect(named('attempt').parentSpanContext).toBeUndefined();
+});
+
+test('an answered question has one span, although no replay reaches it', async () => {
+  const handler: RunHandler = async (run) => {
+    if (!run.answers.has('approve')) await run.ask('approve', null);
+    await run.sleep('pause', 0.01);
+  };
+  expect((await servedRun(client, handler, { suspendAfterSeconds: 0 })).status).toBe('done');
+  expect(outcomes().sort()).toEqual(['question approve: done', 'sleep pause: done']);
+  expect(parentOf(named('question approve'))).toBe('attempt');
+});
+
+test('the span of an attempt has the error with which the server fails its run', async () => {
+  const handler: RunHandler = (run) =>
+    run.once('endless', () => new Promise((resolve) => run.signal.addEventListener('abort', resolve)));
+  const { status, error } = await servedRun(client, handler, { timeoutSeconds: 1 });
+  expect(status).toBe('failed');
+  expect(named('attempt').status).toEqual({ code: SpanStatusCode.ERROR, message: error });
+});

@@ -88,6 +88,27 @@ test('more tries than a report can hold are listed once', async () => {
   expect(tries.map(([name]) => name).sort()).toEqual(names.sort());
 });
 
+test('more failed tries than a report can hold keep their errors', async () => {
+  const names = Array.from({ length: 100 }, (_, at) => `${at}`.padEnd(250));
+  const handler: RunHandler = (run) =>
+    Promise.allSettled(names.map((name) => run.once(name, failingOnce(new RangeError('429'))))).then(
+      () => null,
+    );
+  const expected = names.map((name) => [name, 'RangeError: 429']);
+  expect([...(await served(handler)).tries].sort()).toEqual(expected.sort());
+  const refused = await served(handler, {}, (body) => body.replace('"ago_ms":', '"unknown":'));
+  expect(refused.status).toBe('done');
+});
+
+test('a checkpoint is not listed, and an error that a function has caught is', async () => {
+  const handler: RunHandler = async (run) => {
+    await run.once('state', failingOnce(new Error('missing')), { checkpoint: true }).catch(() => null);
+    await run.once('state', () => 1, { checkpoint: true });
+    await run.once('model', () => null, { caughtError: () => new RangeError('429') });
+  };
+  expect((await served(handler)).tries).toEqual([['model', 'RangeError: 429']]);
+});
+
 test('a try is listed although its result is refused', async () => {
   const { status, tries } = await served((run) => run.once('large', () => 'x'.repeat(1_100_000)));
   expect({ status, tries }).toEqual({ status: 'failed', tries: [['large', null]] });

@@ -73,7 +73,7 @@ export class TimelineRecorder {
     }
     // Older workers report no tries. A result without a value is no outcome of an effect.
     for (const result of results)
-      if (result.valueJson !== undefined && !tried.has(result.name))
+      if (result.valueJson !== undefined && !tried.has(result.name) && !isCheckpoint(result))
         marks.push({ kind: 'result', startMs: tsMs, endMs: tsMs, name: result.name, error: errorOf(result) });
   }
 
@@ -148,6 +148,12 @@ export class TimelineRecorder {
   private noteTiming(run: StoredRun, ms: number): void {
     this.timings.push({ agent: run.name('agent'), status: run.status, ms });
   }
+}
+
+/** A framework stores its own state in such a result. The search for the name spares other results the parsing. */
+function isCheckpoint({ replayJson }: OnceResult): boolean {
+  if (!replayJson?.includes('"checkpoint"')) return false;
+  return (Object(JSON.parse(replayJson)) as { readonly checkpoint?: unknown }).checkpoint === true;
 }
 
 function errorOf({ call, valueJson = 'null' }: OnceResult): string | undefined {

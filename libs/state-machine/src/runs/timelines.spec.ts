@@ -51,6 +51,18 @@ it('needs less than 150 bytes for a run with three steps', () => {
   expect(storedBytes()).toBeLessThan(150);
 });
 
+it('lists a result without a try, unless it is a checkpoint', () => {
+  const run = startRun(group, NS, { id: 'a' });
+  const replayJson = '{"checkpoint":true}';
+  const results = [
+    { name: 'saved', valueJson: '1', replayJson },
+    { name: 'missing', call: '1', valueJson: '{"message":"not stored"}', replayJson },
+    { name: 'tool', valueJson: '1', replayJson: '{"other":{"checkpoint":true}}' },
+  ];
+  reportRuns(group, [run], { results });
+  expect(itemsOf('a').filter(({ type }) => type === 'effect')).toMatchObject([{ name: 'tool' }]);
+});
+
 it('keeps the beginning, the last error and the end of a long run', () => {
   let run = startRun(group, NS, { id: 'long' });
   for (const error of ['first', 'last']) {

@@ -161,3 +161,48 @@ def test_without_a_provider_the_handler_continues_the_trace_of_the_sender(url):
 
     with trace.use_span(trace.NonRecordingSpan(sender)):
         assert finished(url, handle)[0].output == 7
+
+
+def test_a_checkpoint_has_no_span(url, spans):
+    async def handle(run):
+        await run.once("state", lambda key: 1, checkpoint=True)
+        await run.once("tool", lambda key: None)
+
+    finished(url, handle)
+    assert outcomes(spans()) == ["effect tool: done"]
+
+
+def test_a_run_that_was_sent_without_a_span_does_not_join_the_trace_around_its_worker(url, client, spans):
+    namespace = uuid.uuid4().hex
+    run = client.runs(namespace).send("thread", None)
+
+    async def main():
+        async with agentstate.AsyncClient(url) as serving:
+            runs = serving.runs(namespace)
+            worker = asyncio.create_task(runs.serve(lambda run: None))
+            await runs.wait(run.id, timeout_seconds=DEADLINE)
+            worker.cancel()
+            await asyncio.wait({worker})
+
+    with trace.get_tracer("test").start_as_current_span("startup"):
+        asyncio.run(main())
+    assert [span.parent for span in spans() if span.name == "attempt"] == [None]
+
+
+def test_an_answered_question_has_one_span_although_no_replay_reaches_it(url, spans):
+    async def handle(run):
+        if "approve" not in run.answers:
+            await run.ask("approve", None)
+        await run.sleep("pause", 0.01)
+
+    assert finished(url, handle, suspend_after_seconds=0)[0].status == "done"
+    assert sorted(outcomes(spans())) == ["question approve: done", "sleep pause: done"]
+
+
+def test_the_span_of_an_attempt_has_the_error_with_which_the_server_fails_its_run(url, spans):
+    async def handle(run):
+        await asyncio.Event().wait()
+
+    run, _ = finished(url, handle, timeout_seconds=1)
+    assert run.status == "failed"
+    assert [span.status.description for span in spans()] == [run.error]

@@ -90,6 +90,39 @@ def test_a_run_continues_if_the_server_refuses_its_tries(url, monkeypatch):
     assert reports == [True, False, False]
 
 
+def test_more_failed_tries_than_a_report_can_hold_keep_their_errors(url, monkeypatch):
+    monkeypatch.setattr("agentstate.runs._protocol.try_log._REPORT_BYTES", 100)
+    names = "abcdefgh"
+
+    async def handle(run):
+        together = asyncio.Event()
+        keys = []
+
+        async def fail(key):
+            keys.append(key)
+            if len(keys) == len(names):
+                together.set()
+            await together.wait()
+            raise OSError("429")
+
+        await asyncio.gather(*(run.once(name, fail) for name in names), return_exceptions=True)
+
+    assert served("AsyncClient", url, handle) == ("done", [(name, "OSError: 429") for name in names])
+    monkeypatch.setattr("agentstate.runs._protocol.try_log._ms", lambda seconds: -1)
+    assert served("AsyncClient", url, handle)[0] == "done"
+
+
+@both_clients
+def test_a_checkpoint_is_not_listed(kind, url):
+    async def handle(run):
+        with suppress(LookupError):
+            await result_of(run.once("state", failing_once(LookupError()), checkpoint=True))
+        await result_of(run.once("state", lambda key: 1, checkpoint=True))
+        await result_of(run.once("tool", lambda key: None))
+
+    assert served(kind, url, handle) == ("done", [("tool", "")])
+
+
 def test_a_try_is_listed_although_its_result_is_refused(url):
     async def handle(run):
         await run.once("large", lambda key: "x" * 1_100_000)

@@ -3,6 +3,7 @@
 import { type RunContext, RunInterrupted, type StepRetry } from '@agentstate/client';
 import { isErrorForWorker, type WorkUnit, segment } from '@agentstate/client/session-log';
 import {
+  APICallError,
   gateway,
   type LanguageModel,
   type TextStreamPart,
@@ -128,14 +129,17 @@ export class Recorder {
   private async response(name: string, record: () => Promise<ModelPart[]>): Promise<ModelPart[]> {
     for (let failures = 0; ; failures++) {
       const live: { isRequested?: true; error?: unknown } = {};
-      const parts = await this.once(failures === 0 ? name : `${name}/${failures}`, this.run.isEnding, () => {
+      const request = (): Promise<ModelPart[]> => {
         live.isRequested = true;
         return this.unlessEnded(record()).catch((error: unknown) => {
           this.signal.throwIfAborted();
           live.error = error;
           return [];
         });
-      });
+      };
+      const caughtError = (): unknown => ('error' in live ? withoutSecrets(live.error) : undefined);
+      const step = failures === 0 ? name : `${name}/${failures}`;
+      const parts = await this.once(step, this.run.isEnding, request, caughtError);
       if ('error' in live) throw live.error;
       if (parts.length > 0 || live.isRequested) return parts;
     }
@@ -146,7 +150,7 @@ export class Recorder {
     const callTool = (): Promise<unknown> =>
       this.work.inTool(name, (unit) => this.unlessEnded(execute(unit)));
     let thrown: unknown;
-    const outcome = await this.once<ToolOutcome>(name, this.isTooLateForTools, async () => {
+    const record = async (): Promise<ToolOutcome> => {
       this.hasStartedTools = true;
       try {
         return { output: await (this.retry ? this.tries(`${name}/tries`, callTool) : callTool()) };
@@ -157,7 +161,8 @@ export class Recorder {
         thrown = error;
         return { error: storedErrorOf(error) };
       }
-    });
+    };
+    const outcome = await this.once(name, this.isTooLateForTools, record, () => thrown);
     if ('error' in outcome) throw (thrown as Error | undefined) ?? Object.assign(new Error(), outcome.error);
     return outcome.output;
   }
@@ -185,7 +190,12 @@ export class Recorder {
   }
 
   /** Stores a result as JSON text, because the server would replace half of a surrogate pair. Any error ends the attempt. */
-  private async once<Result>(name: string, isTooLate: boolean, work: () => Promise<Result>): Promise<Result> {
+  private async once<Result>(
+    name: string,
+    isTooLate: boolean,
+    work: () => Promise<Result>,
+    caughtError: () => unknown,
+  ): Promise<Result> {
     const { run, files } = this;
     let finished: { readonly result: Result } | undefined;
     // The retry policy of the worker also repeats a failed write of files. A second response would join the first one.
@@ -196,7 +206,7 @@ export class Recorder {
     const store = async (): Promise<unknown> => {
       if (isTooLate) throw new RunInterrupted(`run ${JSON.stringify(run.id)} continues in another attempt`);
       const { results } = this.work;
-      const text = results.get(name) ?? run.once(name, encode);
+      const text = results.get(name) ?? run.once(name, encode, { caughtError });
       results.set(name, text);
       return files.expand(JSON.parse(await text));
     };
@@ -212,6 +222,14 @@ export class Recorder {
       throw error;
     }
   }
+}
+
+/** The message of a provider can quote a key, so the timeline and the span get only the status. */
+function withoutSecrets(error: unknown): Error {
+  const status = APICallError.isInstance(error) ? error.statusCode : undefined;
+  return new Error(
+    `the request to the model has failed${status === undefined ? '' : ` with status ${status}`}`,
+  );
 }
 
 /**

@@ -315,6 +315,9 @@ describe('an error', () => {
       expect(await app.read()).toMatchObject({ status: 'failed', error });
       expect(String(app.errors)).toContain(SECRET);
       expect(JSON.stringify(await client.list(app.namespace).all())).not.toContain(SECRET);
+      const [run] = await app.runs.list();
+      const effects = (await app.runs.timeline(run!.id)).filter(({ type }) => type === 'effect');
+      expect(effects.map((effect) => effect.error)).toEqual(['Error: the request to the model has failed']);
       await page.sendMessage({ text: 'Three', messageId: page.messages[0]?.id });
       expect(await app.read()).toMatchObject({ status: 'idle', error: undefined });
     },

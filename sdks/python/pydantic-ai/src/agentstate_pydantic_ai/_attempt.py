@@ -83,7 +83,7 @@ class Attempt:
         await self._run.resume(kept, lambda: str(self._step))
         if not self._own:
             _close_open_calls(self._conversation)
-        elif stored := await self._run.once(_output_name(self._own[-1]), lambda _: None):
+        elif stored := await self._run.once(_output_name(self._own[-1]), lambda _: None, checkpoint=True):
             return stored["output"]
         hooks = Hooks[Any](
             prepare_model_request=self._before_model, before_node_run=self._before_node, event=self._on_event
@@ -117,7 +117,8 @@ class Attempt:
                 if self._steering and (request := self._steering.waiting_request(self._run_id)):
                     messages.append(request)
                 output = to_jsonable_python(result.output, bytes_mode="base64", serialize_unknown=True)
-                await self._run.once(_output_name([*self._own, *messages][-1]), lambda _: {"output": output})  # noqa: B023
+                name = _output_name([*self._own, *messages][-1])
+                await self._run.once(name, lambda _: {"output": output}, checkpoint=True)  # noqa: B023
                 await self._save(messages, result.usage)
                 return output
             if result.output == requests and not messages:

@@ -78,7 +78,7 @@ class StoredTools(AbstractCapability[Any]):
         if "error" in stored:
             raise (exceptions.ModelRetry if stored["is_retry"] else exceptions.ToolFailed)(stored["error"])
         ctx.usage.tool_calls += 1
-        parts = [await self._run.once(name, lambda _: "") for name in stored["parts"]]
+        parts = [await self._run.once(name, lambda _: "", checkpoint=True) for name in stored["parts"]]
         returned = _RETURN.validate_json("".join([stored["json"], *parts]))
         return returned if stored["is_wrapped"] else returned.return_value
 
@@ -94,7 +94,7 @@ class StoredTools(AbstractCapability[Any]):
         # After a crash between two parts, the tool can return another result.
         parts = {f"run_agent/part/{uuid.uuid4().hex}": part for part in rest}
         for name, part in parts.items():
-            await self._run.once(name, lambda _: part)  # noqa: B023
+            await self._run.once(name, lambda _: part, checkpoint=True)  # noqa: B023
         return {"json": first, "parts": [*parts], "is_wrapped": is_wrapped}
 
 

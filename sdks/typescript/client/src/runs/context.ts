@@ -27,8 +27,13 @@ export interface OnceOptions {
   readonly errors?: readonly (abstract new (...values: never[]) => object)[];
   /** Replaces the option `retry` of `serve`. It doesn't apply with `repeat: false`. */
   readonly retry?: StepRetry | undefined;
-  /** For frameworks: the result is a checkpoint. No retry policy applies, and a retry from a step keeps it. */
+  /**
+   * For frameworks: the result is a checkpoint. No retry policy applies, and a retry from a step keeps it. The call has no span,
+   * and no item in the timeline.
+   */
   readonly checkpoint?: boolean;
+  /** For frameworks: returns the error that the function has turned into its result, for the timeline and the span. */
+  readonly caughtError?: (() => unknown) | undefined;
 }
 
 /** Options of `emit`. */

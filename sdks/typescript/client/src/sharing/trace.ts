@@ -15,6 +15,8 @@ export interface Span {
 interface SpanOptions {
   readonly attributes: Readonly<Record<string, string | number | undefined>>;
   readonly startTime?: number;
+  /** The span starts a trace, whatever span is active. */
+  readonly root?: boolean;
 }
 
 export interface Tracer {

@@ -343,7 +343,8 @@ class AsyncRunContext(_Context):
         default, it gets a thread unless its code uses asyncio or SQLite.
 
         ``retry`` replaces that option of ``serve``. It doesn't apply with ``repeat=False``. ``checkpoint`` is for
-        frameworks: no retry policy applies to such a call, and a retry from a step keeps its result.
+        frameworks: no retry policy applies to such a call, and a retry from a step keeps its result. It has no span,
+        and no item in the timeline.
         """
         step = Step(name, function, repeat, errors, thread, retry, checkpoint)
         return cast(_Result, self._start(self._once(step), f"once({name!r})"))

@@ -30,6 +30,7 @@ export class Spans {
   /** Set while the attempt's span is sampled. */
   private tracer: Tracer | undefined;
   private attempt: Span | undefined;
+  private start: { readonly context: unknown; readonly ms: number } | undefined;
   private readonly reached = new Map<string, ReachedWait>();
   /** By the places of the waits that have no span yet: their starts, in milliseconds since 1970. */
   private readonly starts = new Map<string, number>();
@@ -58,10 +59,11 @@ export class Spans {
     return withTraceparent(trace, () =>
       tracer.startActiveSpan(
         run.agent === null ? 'attempt' : `attempt ${run.agent}`,
-        { attributes },
+        { attributes, root: trace === null },
         (span) => {
           this.attempt = span;
           if (span.isRecording()) this.tracer = tracer;
+          this.start = { context: activeContext(), ms: Date.now() };
           return handle();
         },
       ),
@@ -72,9 +74,17 @@ export class Spans {
     if (this.attempt) recordError(this.attempt, error);
   }
 
+  /** The server has failed the run during this attempt, for example after its timeout. */
+  failRun(message: string): void {
+    if (!this.attempt?.isRecording()) return;
+    this.attempt.setAttribute('error.type', 'RunFailed');
+    this.attempt.setStatus({ code: ERROR, message });
+  }
+
   /** Call it before the last report of the attempt. */
   leaveWaits(isRunOver: boolean): void {
     this.endCancelledWaits();
+    this.endUnreachedQuestions();
     if (isRunOver) for (const place of this.reached.keys()) this.endWait(place, 'cancelled');
     else this.record();
   }
@@ -85,22 +95,22 @@ export class Spans {
   }
 
   /** Calls a function of `once` within a span. */
-  effect<Result>(name: string, work: () => Promise<Result>): Promise<Result> {
+  effect<Result>(name: string, work: () => Promise<Result>, caughtError?: () => unknown): Promise<Result> {
     if (!this.tracer) return work();
     return this.tracer.startActiveSpan(`effect ${name}`, { attributes: this.attributesOf(name) }, (span) => {
       const end = (outcome: WaitOutcome): void => {
         span.setAttribute(OUTCOME, outcome);
         span.end();
       };
+      const fail = (error: unknown): void => {
+        if (isInterruption(error)) return end('cancelled');
+        recordError(span, error);
+        end('failed');
+      };
       const result = work();
-      result.then(
-        () => end('done'),
-        (error: unknown) => {
-          if (isInterruption(error)) return end('cancelled');
-          recordError(span, error);
-          end('failed');
-        },
-      );
+      result
+        .then(() => caughtError?.())
+        .then((caught) => (caught === undefined ? end('done') : fail(caught)), fail);
       return result;
     });
   }
@@ -148,6 +158,20 @@ export class Spans {
   private endCancelledWaits(): void {
     for (const [place, endMs] of this.cancelled) this.endWait(place, 'cancelled', endMs);
     this.cancelled.clear();
+  }
+
+  /** A framework can take an answer from its run without asking again. That wait has ended when the attempt has begun. */
+  private endUnreachedQuestions(): void {
+    const { claimed, start } = this;
+    if (!this.tracer || !start) return;
+    const end = (name: string, outcome: WaitOutcome): void => {
+      const place = placeOf('question', name);
+      if (this.reached.has(place)) return;
+      this.reached.set(place, { type: 'question', name, parent: start.context });
+      this.endWait(place, outcome, start.ms);
+    };
+    for (const { id } of claimed.run.answers) end(id, 'done');
+    for (const question of claimed.unanswered) if (question.timed_out) end(question.id, 'failed');
   }
 
   private record(): void {

@@ -63,7 +63,7 @@ export const isRefusedContent = (error: unknown): error is ApiError =>
   error instanceof ApiError && (error.status === 400 || error.status === 413 || isOverQuota(error));
 
 interface Item {
-  readonly field: 'events' | 'results' | 'starts' | 'progress' | 'take' | 'stay' | 'end';
+  readonly field: 'events' | 'results' | 'starts' | 'progress' | 'take' | 'stay' | 'end' | 'tries';
   readonly json: string;
   /** It must not be stored behind a gap in the output. */
   readonly needsOutput: boolean;
@@ -72,6 +72,16 @@ interface Item {
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
+
+/** Stands for a report that has only tries. */
+const ONLY_TRIES: Item = {
+  field: 'tries',
+  json: '',
+  needsOutput: false,
+  isAwaited: true,
+  resolve: () => undefined,
+  reject: () => undefined,
+};
 
 /** The items of one attempt. At most one report is in flight, so they are committed in order. */
 export class Reports {
@@ -177,6 +187,8 @@ export class Reports {
   /** Returns the next report; `undefined` if its first item needs more room. */
   take(room: number, mustFit: boolean): string | undefined {
     const tries = this.tries.take();
+    // The server lists a result without a try, and no report follows an end. So no item may overtake a try.
+    if (this.tries.hasRest && this.waiting[0] !== ONLY_TRIES) this.waiting.unshift(ONLY_TRIES);
     // The tries of a request's first report need no room, so they never split it.
     const itemRoom = mustFit ? room - tries.length : room;
     let [count, characters] = [0, 0];
@@ -187,6 +199,7 @@ export class Reports {
       if (field === 'stay') break;
       // A report has at most one take, and no end with it.
       if (field === 'take') break;
+      if (field === 'tries') break;
     }
     if (count === 0) return undefined;
     const sent = (this.sent = this.waiting.splice(0, count));
@@ -226,6 +239,8 @@ export class Reports {
       this.failure = error as Error;
       this.reject([...items, ...this.waiting.splice(0)], error);
       this.interrupt('lost');
+    } else if (only === ONLY_TRIES && isCertain) {
+      this.tries.drop();
     } else if (only && items.length === 1 && isCertain && !this.tries.withhold()) {
       this.reject(items, error);
     } else {

@@ -1,4 +1,4 @@
-// The calls of the functions of `once`, for the timeline of their run. They cause no report, but travel with the next one.
+// The calls of the functions of `once`, for the timeline of their run. They travel with the next report, if they fit.
 import { wellFormedJson } from '../../unicode.js';
 
 /** One call of a function. */
@@ -25,6 +25,11 @@ export class TryLog {
 
   /** `isAccepted`: the server has timelines. */
   constructor(private readonly isAccepted: boolean) {}
+
+  /** Whether the last `take` has left tries for a later report. */
+  get hasRest(): boolean {
+    return !this.isWithheld && this.taken < this.finished.length;
+  }
 
   begin(name: string): Try {
     const begun = { name, startMs: performance.now() };
@@ -55,15 +60,19 @@ export class TryLog {
       if (characters > REPORT_CHARACTERS) break;
       tries.push(json);
     }
-    // The server lists a result without a try, so a try in a later report would appear twice.
-    this.taken = this.finished.length;
+    this.taken = tries.length;
     return tries.length === 0 ? '' : `"tries":[${tries.join(',')}]`;
   }
 
   /** If the tries were withheld, they have caused the refusal, and are dropped. */
   accepted(): void {
-    this.finished.splice(0, this.taken);
+    this.drop();
     this.isWithheld = false;
+  }
+
+  /** The server has refused a report that had only tries. */
+  drop(): void {
+    this.finished.splice(0, this.taken);
   }
 
   /** The server has refused a single item. Returns whether that must be sent again, because the tries may be the cause. */

@@ -96,8 +96,9 @@ export class Turn {
   /** A child that a retry can continue first gets time for its running effect. The response to that result interrupts it. */
   stop({ body }: StoredObject): void {
     const { driver } = this;
-    const isKept = (Object(body) as { readonly kept?: unknown }).kept === true;
-    if (!isKept || !driver.scopes.hasRunningEffect) return this.interrupt('stopped');
+    const { kept, status, error } = Object(body) as Readonly<Record<string, unknown>>;
+    if (status === 'failed') this.attempt.spans.failRun(String(error));
+    if (kept !== true || !driver.scopes.hasRunningEffect) return this.interrupt('stopped');
     void isWithin(STOP_GRACE_MS, driver.closed).then(() => driver.isClosed || this.interrupt('stopped'));
   }
 

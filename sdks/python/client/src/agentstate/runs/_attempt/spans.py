@@ -55,6 +55,7 @@ class Spans:
         """Set while the attempt's span is sampled."""
         self._attempt: Any = None
         self._context: object = None
+        self._begun_ns = 0
         self._reached: dict[str, _ReachedWait] = {}
         self._starts: dict[str, int] = {}
         """By the places of the waits that have no span yet: their starts, in milliseconds since 1970."""
@@ -72,7 +73,9 @@ class Spans:
         if not api:
             return
         sender = self._claimed.fields["trace"]
-        self._context = api.propagate.extract({"traceparent": sender}) if sender else api.context.get_current()
+        root = api.trace.set_span_in_context(api.trace.INVALID_SPAN)
+        self._context = api.propagate.extract({"traceparent": sender}) if sender else root
+        self._begun_ns = time.time_ns()
         attributes = {
             "agentstate.run.id": run.id,
             "agentstate.namespace": run.namespace,
@@ -97,10 +100,17 @@ class Spans:
         if self._tracer:
             self._record_error(self._attempt, error)
 
+    def fail_run(self, message: str) -> None:
+        """The server has failed the run during this attempt, for example after its timeout."""
+        if self._tracer and self._attempt.is_recording():
+            self._attempt.set_attribute("error.type", "RunFailed")
+            self._set_error(self._attempt, message)
+
     def leave_waits(self, is_run_over: bool) -> None:
         """Call it before the last report of the attempt."""
         with self._lock:
             self._end_cancelled_waits()
+            self._end_unreached_questions()
             if not is_run_over:
                 return self._record()
             for place in self._reached:
@@ -188,6 +198,14 @@ class Spans:
         for place, end_ns in self._cancelled.items():
             self.end_wait(place, "cancelled", end_ns)
         self._cancelled.clear()
+
+    def _end_unreached_questions(self) -> None:
+        """A framework can take an answer without asking again. That wait has ended when the attempt has begun."""
+        for question in self._claimed.questions if self._tracer else ():
+            place = place_of("question", question["id"])
+            if place not in self._reached and ("value" in question or question.get("timed_out")):
+                self._reached[place] = _ReachedWait("question", question["id"], self._context)
+                self.end_wait(place, "failed" if question.get("timed_out") else "done", self._begun_ns)
 
     def _record(self) -> None:
         starts = dict(itertools.islice(self._starts.items(), _RECORDED_WAITS))

@@ -33,7 +33,7 @@ _BUFFER_BYTES = 1_048_576
 _MAX_BACKOFF_STEPS = 4
 _CUT_OFF = "the attempt has ended before this function"
 
-Field = Literal["events", "results", "starts", "progress", "stay", "take", "end"]
+Field = Literal["events", "results", "starts", "progress", "stay", "take", "end", "tries"]
 
 
 def is_refused_content(error: BaseException | None) -> bool:
@@ -42,7 +42,7 @@ def is_refused_content(error: BaseException | None) -> bool:
 
 
 class Item:
-    """An event, a result, a take or an end."""
+    """An event, a result, a take or an end. With the field ``tries``, it stands for a report that has only those."""
 
     __slots__ = ("error", "field", "is_awaited", "is_settled", "json", "messages", "needs_output", "settled", "size")
 
@@ -181,13 +181,19 @@ class Reports:
         waiting, sent = self._waiting, self._sent
         fields: dict[Field, list[bytes]] = {}
         tries = self.tries.take()
+        # The server lists a result without a try, and no report follows an end. So no item may overtake a try.
+        if self.tries.has_rest and waiting and waiting[0].field != "tries":
+            waiting.appendleft(Item("tries", b"", needs_output=False))
+            self._waiting_bytes += waiting[0].size
         # The tries of a request's first report need no room, so they never split it.
         room -= len(tries) if must_fit else 0
         while waiting and not (sent and self.suspects) and (waiting[0].size <= room or not (sent or must_fit)):
             sent.append(item := waiting.popleft())
-            fields.setdefault(item.field, []).append(item.json)
             room -= item.size
             self._waiting_bytes -= item.size
+            if item.field == "tries":
+                break
+            fields.setdefault(item.field, []).append(item.json)
             # The server applies these last. A stay appends the events of its questions, and a report has one take.
             if item.field in ("stay", "take"):
                 break
@@ -224,6 +230,8 @@ class Reports:
             items += self._waiting
             self._waiting.clear()
             self._reject(items, error)
+        elif items[0].field == "tries" and is_certain:
+            self.tries.drop()
         elif len(items) == 1 and is_certain and not self.tries.withhold():
             self._reject(items, error)
         else:

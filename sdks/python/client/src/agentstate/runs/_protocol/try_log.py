@@ -23,7 +23,7 @@ class Try:
 
 
 class TryLog:
-    """The callers of ``take``, ``accepted`` and ``withhold`` hold the lock."""
+    """The callers of ``take``, ``accepted``, ``drop`` and ``withhold`` hold the lock."""
 
     def __init__(self, lock: threading.RLock, is_accepted: bool) -> None:
         """``is_accepted``: the server has timelines."""
@@ -35,6 +35,11 @@ class TryLog:
         """The number of the finished tries that belong to the current report."""
         self._is_withheld = False
         """The server has refused that report, so it is repeated without them."""
+
+    @property
+    def has_rest(self) -> bool:
+        """Whether the last ``take`` has left tries for a later report."""
+        return not self._is_withheld and self._taken < len(self._finished)
 
     def begin(self, name: str) -> Try:
         begun = Try(name, time.monotonic())
@@ -70,14 +75,17 @@ class TryLog:
             if size > _REPORT_BYTES:
                 break
             tries.append(json)
-        # The server lists a result without a try, so a try in a later report would appear twice.
-        self._taken = len(self._finished)
+        self._taken = len(tries)
         return b',"tries":[%b]' % b",".join(tries) if tries else b""
 
     def accepted(self) -> None:
         """If the tries were withheld, they have caused the refusal, and are dropped."""
-        del self._finished[: self._taken]
+        self.drop()
         self._is_withheld = False
+
+    def drop(self) -> None:
+        """The server has refused a report that had only tries."""
+        del self._finished[: self._taken]
 
     def withhold(self) -> bool:
         """The server has refused a single item. Returns whether the tries may be the cause, so it is sent again."""

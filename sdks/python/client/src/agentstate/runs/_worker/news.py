@@ -21,7 +21,7 @@ from .._protocol.gate import Gate
 from .._protocol.routes import Routes
 from .obstacles import Obstacles
 from .turn import Turn
-from .watches import STOPS, is_kept, outcomes_of
+from .watches import STOPS, outcomes_of
 
 # The server's limit for one request.
 _MAX_NAMESPACES = 1_000
@@ -149,7 +149,7 @@ class News:
                     if not turn.attempt.claimed.is_affected_by(key, stored.commit_seq):
                         continue
                     if "stopping" in stored.tags:
-                        turn.stop(is_kept(stored))
+                        turn.stop(stored)
                     elif stored.tags.get("listener") == self._listener:
                         turn.attempt.receive(outcomes)
 

@@ -13,6 +13,7 @@ from typing import Any
 
 from ..._concurrency.runtimes import result_of
 from ...errors import ApiError, ConfigurationError, RetryLater
+from ...models import StoredObject
 from ...options import ServeOptions
 from .._attempt.attempt import LOG, Attempt, WorkerParts
 from .._attempt.driver import Reason
@@ -59,10 +60,13 @@ class Turn:
         worker.slots.admit(self.driver, self._has_slot.set)
         self._lease._held.on_end = self._on_lease_end
 
-    def stop(self, is_kept: bool) -> None:
+    def stop(self, run: StoredObject) -> None:
         """A child that a retry can continue first gets time for its running effect, until that result is stored."""
+        body = run.body if isinstance(run.body, dict) else {}
+        if body.get("status") == "failed":
+            self.attempt.spans.fail_run(str(body.get("error")))
         interrupt = partial(self.driver.interrupt, "stopped")
-        if is_kept and any(scope.effect for scope in self.driver.scopes.running):
+        if body.get("kept") is True and any(scope.effect for scope in self.driver.scopes.running):
             self.worker.outbox.timers.call_later(_STOP_GRACE_SECONDS, interrupt)
         else:
             interrupt()

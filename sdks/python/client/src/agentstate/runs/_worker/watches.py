@@ -28,13 +28,8 @@ def outcomes_of(stored: StoredObject) -> tuple[str, Outcomes]:
     return str(body.get("key")), Outcomes(questions=[*signed, *body.get("unanswered", ())])
 
 
-def is_kept(run: StoredObject) -> bool:
-    """Whether the failure of its parent has stopped a run, so that a retry can continue it."""
-    return isinstance(run.body, dict) and run.body.get("kept") is True
-
-
 class Watches:
-    """Its callbacks get the key of a run, and the commit position of the object."""
+    """Its callbacks get the key of a run, and the changed object or its commit position."""
 
     def __init__(self, routes: Routes, obstacles: Obstacles) -> None:
         self.listener = random_name()
@@ -44,11 +39,11 @@ class Watches:
         self._open: set[Any] = set()
         self._is_closed = False
 
-    async def follow_stops(self, on_event: Callable[[], None], on_stop: Callable[[str, int, bool], None]) -> None:
+    async def follow_stops(self, on_event: Callable[[], None], on_stop: Callable[[str, StoredObject], None]) -> None:
         def receive(event: Any) -> None:
             on_event()
             if event.type == "PUT" and isinstance(event.body, dict):
-                on_stop(str(event.body.get("key")), event.object.commit_seq, is_kept(event.object))
+                on_stop(str(event.body.get("key")), event.object)
 
         await self._follow("stops", receive, **STOPS, bookmarks=True)
 

@@ -18,6 +18,7 @@ from ..._concurrency.waits import Wait
 from ..._retries.attempts import backoff, is_transient
 from ...errors import CompactedError, ConfigurationError, ConflictError
 from ...lease import AsyncLease
+from ...models import StoredObject
 from ...options import Retry, ServeOptions
 from .._attempt.attempt import LOG, WorkerParts
 from .._attempt.calls.tries import checked_policy
@@ -353,8 +354,8 @@ class Worker:
                 self._is_watching = True
                 self._has_room.set()
 
-        def on_stop(key: str, commit_seq: int, is_kept: bool) -> None:
-            self._timers.call_soon(partial(self._notify, key, commit_seq, lambda turn: turn.stop(is_kept)))
+        def on_stop(key: str, run: StoredObject) -> None:
+            self._timers.call_soon(partial(self._notify, key, run.commit_seq, lambda turn: turn.stop(run)))
 
         await self._off_loop(self._watches.follow_stops(on_event, on_stop))
 

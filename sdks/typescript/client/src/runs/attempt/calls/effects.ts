@@ -234,7 +234,7 @@ export class Effects {
 
   private async outcomeOf(call: OnceCall, key: string, effect: Effect, { backoff }: Tries): Promise<Outcome> {
     const { claimed, driver, journal, reports, spans } = this.parts;
-    const { id, name, work, repeat = true } = call;
+    const { id, name, work, repeat = true, checkpoint, caughtError } = call;
     const inEffect = <Result>(inner: () => Result | Promise<Result>): Promise<Result> =>
       driver.scopes.within({ id, effect }, inner);
     if (!repeat && journal.results.has(placeOf('once', name)))
@@ -256,13 +256,16 @@ export class Effects {
     } catch (error) {
       return { error };
     }
-    const begun = reports.tries.begin(name);
+    const callFunction = (): Promise<unknown> => inEffect(() => work(key));
+    // A checkpoint is the storage of a framework, so it has neither a try nor a span.
+    const begun = checkpoint ? undefined : reports.tries.begin(name);
     try {
-      const value = await spans.effect(name, () => inEffect(() => work(key)));
-      reports.tries.end(begun);
+      const value = await (begun ? spans.effect(name, callFunction, caughtError) : callFunction());
+      const caught = caughtError?.();
+      if (begun) reports.tries.end(begun, caught === undefined ? undefined : summaryOf(caught));
       return { value: value ?? null };
     } catch (error) {
-      reports.tries.end(begun, summaryOf(error));
+      if (begun) reports.tries.end(begun, summaryOf(error));
       return { error };
     }
   }

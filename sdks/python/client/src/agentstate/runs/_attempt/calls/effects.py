@@ -254,7 +254,8 @@ class Effects:
                 self._skip(hints_of(call.stored_error), driver.scopes.effects)
             elif call.error is not None or not call.stored_error:
                 value = {"cancelled_after": time.monotonic() - call.started}
-                call.stored_error = self._error_result(call, value, self._hints_of(call.effect))
+                role = {"checkpoint": True} if call.step.is_checkpoint else {}
+                call.stored_error = self._error_result(call, value, {**self._hints_of(call.effect), **role})
             driver.cancel([pending])
             if pending.is_started and not is_performed:
                 driver.send(Finish(pending.id))
@@ -351,7 +352,8 @@ class Effects:
     async def _call_function(self, is_async: bool, call: _Call) -> Any:
         parts = self._parts
         step = call.step
-        if step.is_replayed or step.is_cancelled:
+        # A checkpoint is the storage of a framework, so it has neither a try nor a span.
+        if step.is_checkpoint or step.is_replayed or step.is_cancelled:
             return await step.call(is_async, call.key, parts.loop)
         begun = parts.reports.tries.begin(step.name)
         try:
