@@ -82,14 +82,15 @@ test('a run continues if the server refuses its tries', async () => {
   expect(reports.map((body) => body.includes('"tries"'))).toEqual([true, false, false]);
 });
 
+// A try that is sent ahead of its result takes twice the space. In these two tests, both fit into a timeline.
 test('more tries than a report can hold are listed once', async () => {
-  const names = Array.from({ length: 80 }, (_, at) => `${at}`.padEnd(250));
+  const names = Array.from({ length: 135 }, (_, at) => `${at}`.padEnd(100));
   const { tries } = await served((run) => Promise.all(names.map((name) => run.once(name, () => null))));
   expect(tries.map(([name]) => name).sort()).toEqual(names.sort());
 });
 
 test('more failed tries than a report can hold keep their errors', async () => {
-  const names = Array.from({ length: 100 }, (_, at) => `${at}`.padEnd(250));
+  const names = Array.from({ length: 115 }, (_, at) => `${at}`.padEnd(100));
   const handler: RunHandler = (run) =>
     Promise.allSettled(names.map((name) => run.once(name, failingOnce(new RangeError('429'))))).then(
       () => null,
